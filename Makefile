@@ -73,6 +73,9 @@ test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 gue
 test-machines-short: deps-machines .venv/installed-dev ## Run the one-guest part of test-machines that CI runs (as root)
 	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
 
+test-ssh: deps-dev .venv/installed-dev ## Test installation over SSH with a connection cut at each step, and failover (as root)
+	$(BIN)/python -m pytest tests/e2e/ssh_faults.py $(ARGS)
+
 test-debian12: deps-machines .venv/installed-dev ## Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)
 

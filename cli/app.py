@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import functools
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
@@ -13,9 +14,10 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import click
 
 from cli.lazy import option_set
-from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unreachable, Untrusted
+from pyswarm.errors import PyswarmError, Unavailable, Unreachable, Untrusted
 
 if TYPE_CHECKING:
+    from cli.endpoint import Endpoint
     from pyswarm.client import Client
     from pyswarm.clock import Clock
     from pyswarm.host.nodeconfig import NodeConfig
@@ -46,6 +48,8 @@ class App:
     state_dir: Path = Path(DEFAULT_STATE_DIR)
     run_dir: Path = Path(DEFAULT_RUN_DIR)
     clock: Clock = field(default_factory=_clock)
+    endpoint: Endpoint | None = None
+    """The remote end of the latest connection; None for this machine's manager."""
 
     @property
     def socket(self) -> Path:
@@ -58,20 +62,36 @@ class App:
 
         return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
 
+    @property
+    def uses_ssh(self) -> bool:
+        """Return whether commands go to a manager over SSH."""
+        from cli import context_store
+
+        if self.is_local:
+            return False
+        return (self.host or context_store.load(self.context or context_store.current()).host).startswith(
+            "ssh://"
+        )
+
     def now(self) -> float:
         return self.clock.now()
 
-    def client(self, *, at_once: bool = False) -> Client:
+    @contextlib.asynccontextmanager
+    async def connection(self, *, at_once: bool = False) -> AsyncGenerator[Client]:
         """Connect to the manager selected by the options, the environment or the current context. For `at_once`, see
         `Client.local`."""
+        if self.is_local:
+            async with self._local(at_once) as client:
+                yield client
+            return
         from cli import context_store
+        from cli.endpoint import Endpoint
 
-        if self.host:
-            return _connect(self.host, context_store.tls_of(self.context) if self.context else None)
-        name = self.context or context_store.current()
-        if name == context_store.DEFAULT:
-            return self._local(at_once)
-        return _connect(context_store.load(name).host, context_store.tls_of(name))
+        self.endpoint = Endpoint(self.host, self.context or ("" if self.host else context_store.current()))
+        with contextlib.closing(self.endpoint) as endpoint:
+            async with await endpoint.connect(at_once=at_once) as client:
+                yield client
+                await endpoint.learn(client)
 
     def _local(self, at_once: bool) -> Client:
         """Connect to this node's manager, starting the daemons if no init system does. If the manager should be running
@@ -134,22 +154,18 @@ class App:
         return asyncio.run(self._with_client(work))
 
     def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """Run read-only `work` that makes only sequential unary calls. With a local manager this needs no event loop,
-        which takes longer to start than the manager takes to answer."""
-        from pyswarm.transport.sync_grpc import NotUnderstood
+        """Run read-only `work` that makes only sequential unary calls. Without TLS this needs no event loop, which
+        takes longer to start than the manager takes to answer."""
+        from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
-        if not self.is_local:
-            return self.run(work)
         try:
-            self._with_client(work, at_once=True).send(None)
-        except StopIteration as done:
-            return done.value
+            return without_loop(self._with_client(work, at_once=True))
         except NotUnderstood:
-            return self.run(work)
-        raise AssertionError("a read-only command may await only unary calls")
+            pass
+        return self.run(work)
 
     async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, at_once: bool = False) -> T:
-        async with self.client(at_once=at_once) as client:
+        async with self.connection(at_once=at_once) as client:
             try:
                 return await work(client)
             except Unreachable as error:
@@ -168,36 +184,6 @@ def _connection_error(error: Unreachable, target: str) -> Unavailable:
     return Unavailable(
         f"cannot connect to a manager at {address}: check that it is running and that the port is open ({error})"
     )
-
-
-def _connect(host: str, tls: Any) -> Client:
-    from pyswarm.client import Client
-
-    scheme, separator, rest = host.partition("://")
-    if not separator:
-        scheme, rest = "tcp", host
-    if scheme == "unix":
-        return Client.local(Path(rest))
-    if scheme != "tcp" or not rest:
-        raise Invalid(f"invalid host {host!r}: use unix:///path/to/socket or tcp://address:port")
-    if tls is None:
-        raise Invalid(
-            f"{host}: a remote manager requires a client certificate: create a context for it with `pyswarm "
-            "context create` and select it with --context"
-        )
-    return Client(_target(rest), tls=tls)
-
-
-def _target(addresses: str) -> str:
-    """Convert `host:port[,host:port...]` to a gRPC target."""
-    import ipaddress
-
-    first = addresses.split(",")[0].rpartition(":")[0].strip("[]")
-    try:
-        version = ipaddress.ip_address(first).version
-    except ValueError:
-        return f"dns:///{addresses}"
-    return f"ipv{version}:{addresses}"
 
 
 def connected(

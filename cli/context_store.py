@@ -1,4 +1,4 @@
-"""Stores contexts: named connections to remote managers, each with an address and a client certificate.
+"""Stores contexts: named connections to remote managers, each with addresses and, unless it uses SSH, a certificate.
 
 `$PYSWARM_CONFIG` (default `~/.pyswarm`) holds `config.json`, with the name of the current context, and
 `contexts/NAME/{meta.json,ca.pem,cert.pem,key.pem}`. Directories have mode 0700 and keys 0600. The context `default` is
@@ -6,6 +6,7 @@ the local manager's socket and has no directory."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from pyswarm.transport.rpc import TLS
 
 DEFAULT = "default"
+KNOWN_NODES = "nodes.json"
+"""See `cli.known_nodes`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +47,8 @@ def home() -> Path:
     return Path(configured) if configured else Path.home() / ".pyswarm"
 
 
-def _directory(name: str) -> Path:
+def directory(name: str) -> Path:
+    """Return a context's directory, which need not exist. Raises Invalid for a bad name."""
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.+-]*", name):
         raise Invalid(
             f"context name {name!r} is invalid: start with a letter or digit, followed by letters, digits or _ . + -"
@@ -69,17 +73,22 @@ def current() -> str:
 def load(name: str) -> Context:
     """Load a context by name. Raises NotFound."""
     try:
-        found = json.loads((_directory(name) / "meta.json").read_text())
+        found = json.loads((directory(name) / "meta.json").read_text())
     except FileNotFoundError:
         raise NotFound(f"context {name!r}: context not found: see `pyswarm context ls`") from None
     return Context(**cast("dict[str, str]", found))
+
+
+def has_certificate(name: str) -> bool:
+    """Return whether a context has a client certificate. Raises NotFound."""
+    return (directory(load(name).name) / "cert.pem").exists()
 
 
 def tls_of(name: str) -> TLS:
     """Load a context's TLS credentials for `pyswarm.client.Client`."""
     from pyswarm.transport.rpc import TLS
 
-    place = _directory(load(name).name)
+    place = directory(load(name).name)
     try:
         ca, cert, key = ((place / f"{part}.pem").read_bytes() for part in ("ca", "cert", "key"))
     except FileNotFoundError as error:
@@ -96,25 +105,32 @@ def names() -> list[str]:
 
 def stored(name: str) -> Stored:
     """Load a context with its certificates. Raises NotFound, or Invalid if it is incomplete."""
-    context, tls = load(name), tls_of(name)
+    context = load(name)
+    if context.host.startswith("ssh://") and not has_certificate(name):
+        return Stored(context, b"", b"", b"")
+    tls = tls_of(name)
     return Stored(context, tls.ca, tls.cert, tls.key)
 
 
 def create(new: Stored) -> None:
     """Store a new context. Raises Conflict if the name is taken."""
     name = new.context.name
-    if name == DEFAULT or _directory(name).exists():
+    if name == DEFAULT or directory(name).exists():
         raise Conflict(f"context {name!r} already exists")
-    _directory(name).mkdir(parents=True, mode=0o700)
+    directory(name).mkdir(parents=True, mode=0o700)
     home().chmod(0o700)
     update(new)
 
 
 def update(new: Stored) -> None:
     """Overwrite the stored context of the same name."""
-    place = _directory(new.context.name)
+    place = directory(new.context.name)
     for name, data in (("ca.pem", new.ca), ("cert.pem", new.cert), ("key.pem", new.key)):
-        _write(place / name, data)
+        if data:
+            _write(place / name, data)
+    with contextlib.suppress(NotFound):
+        if load(new.context.name).host != new.context.host:
+            (place / KNOWN_NODES).unlink(missing_ok=True)
     _write(place / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
 
 
@@ -173,4 +189,4 @@ def remove(name: str, *, force: bool = False) -> None:
         use(DEFAULT)
     import shutil
 
-    shutil.rmtree(_directory(name))
+    shutil.rmtree(directory(name))

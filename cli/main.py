@@ -21,7 +21,7 @@ from pyswarm import __version__
 _MAIN, _NOUNS, _ALONE = "Common Commands", "Management Commands", "Commands"
 _ENTRIES = {
     "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _MAIN),
-    "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine", _MAIN),
+    "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH", _MAIN),
     "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager", _MAIN),
     "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _MAIN),
     "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _MAIN),
@@ -127,7 +127,7 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
     "--host",
     default="",
     envvar="PYSWARM_HOST",
-    help="Manager to connect to: unix:///path or tcp://host:port.",
+    help="Manager to connect to: ssh://user@host, unix:///path or tcp://host:port.",
 )
 @click.option("-D", "--debug", is_flag=True, help="Enable debug logging and show tracebacks.")
 @click.option("-l", "--log-level", default="warning", type=click.Choice(_LEVELS), help="Logging level.")

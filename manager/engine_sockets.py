@@ -6,18 +6,23 @@ descriptors."""
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import shutil
 import socket
+from pathlib import Path
 
 from manager.socket_activation import serve
 from pyswarm.concurrency import Background
-from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.host.nodeconfig import RUN_DIR, SOCKET_GROUP, NodeConfig
 from pyswarm.transport.local_socket import gid_of, listen
 from pyswarm.transport.revision import SharedRevision
 
 log = logging.getLogger(__name__)
 
 BACKLOG = 128
+DEFAULT_SOCKET = Path("/var/run/docker.sock")
+"""Where Docker's client connects by default, also at the far end of `docker -H ssh://...`."""
 
 
 class EngineSockets:
@@ -44,6 +49,8 @@ class EngineSockets:
     async def start(self) -> None:
         """Open the sockets. If a TCP address is in use, that is logged and the manager still runs."""
         self._listening["local"] = listen(self._config.docker_socket, gid_of(SOCKET_GROUP))
+        if self._config.run == RUN_DIR and shutil.which("dockerd") is None:
+            link_default_socket(DEFAULT_SOCKET, self._config.docker_socket)
         if not self._locked:
             self._listen("far", self._config.docker_addr)
             self._listen("metrics", self._config.metrics_addr)
@@ -65,3 +72,17 @@ class EngineSockets:
         for listening in self._listening.values():
             listening.close()
         self._config.docker_socket.unlink(missing_ok=True)
+        unlink_default_socket(DEFAULT_SOCKET, self._config.docker_socket)
+
+
+def link_default_socket(default: Path, own: Path) -> None:
+    """Make Docker's default socket lead to this manager, unless anything else is there."""
+    with contextlib.suppress(OSError):
+        default.symlink_to(own)
+
+
+def unlink_default_socket(default: Path, own: Path) -> None:
+    """Undo `link_default_socket`. A Docker daemon may have replaced the link since."""
+    with contextlib.suppress(OSError):
+        if default.readlink() == own:
+            default.unlink()

@@ -15,7 +15,7 @@ from node_agent.network.host import lan_kinds
 from node_agent.runtime import cdi
 from pyswarm import __version__
 from pyswarm.errors import Invalid
-from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import RUN_DIR, NodeConfig
 from pyswarm.objects import NodeDescription
 from pyswarm.specs import GenericResource, Platform, Resources
 from pyswarm.status import docker_socket
@@ -45,7 +45,7 @@ def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescr
         os_name=os_name(),
         cgroup=cgroup,
         devices=tuple(devices),
-        docker_socket=any(Path(path).is_socket() for path in docker_socket.PATHS),
+        docker_socket=any(map(_is_dockers_socket, map(Path, docker_socket.PATHS))),
     )
 
 
@@ -73,3 +73,8 @@ def generic_resource(text: str) -> GenericResource:
         if value.isdigit()
         else GenericResource(kind=kind, string_value=value)
     )
+
+
+def _is_dockers_socket(path: Path) -> bool:
+    """Return whether there is a socket, other than a manager's own, which ends when the manager is demoted."""
+    return path.is_socket() and path.resolve().parent != RUN_DIR

@@ -261,6 +261,11 @@ class Client:
     async def nodes(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Node, ...]:
         return (await self.list("node", filters)).nodes
 
+    async def managers(self, *, timeout: float | None = None) -> tuple[Node, ...]:
+        """Return the nodes that have the manager role. `timeout` is in seconds."""
+        request = ListRequest(kind="node", filters=(Filter(key="role", value="manager"),))
+        return (await self._stub.unary("Control.List", request, timeout=timeout)).nodes
+
     async def networks(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Network, ...]:
         return (await self.list("network", filters)).networks
 

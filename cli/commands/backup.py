@@ -34,7 +34,8 @@ PASSPHRASE = click.option(
 @click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
 def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool, volumes: bool) -> None:
     """Save the cluster's state to FILE, including its CA and the keys to its secrets. Protect the file accordingly, or
-    encrypt it (--encrypt or --passphrase-file). Run this as root on a manager; the cluster keeps running.
+    encrypt it (--encrypt or --passphrase-file). Run this as root on a manager, or over SSH; the cluster keeps
+    running.
 
     --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
     each volume; a volume with its own backup repository is backed up there instead."""
@@ -43,6 +44,13 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
     passphrase = _passphrase(passphrase_file) if passphrase_file is not None else ""
     if encrypt and not passphrase:
         passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
+    if current_app().uses_ssh:
+        from cli.ssh import backup as over_ssh
+        from cli.ssh.options import given_flags
+
+        over_ssh.fetch(current_app(), file, passphrase, given_flags(without=("encrypt", "passphrase_file")))
+        click.echo(f"Saved the backup in {file}.")
+        return
     config = nodeconfig.load(current_app().state_dir)
     if config.role != "manager":
         raise Conflict(
@@ -162,6 +170,8 @@ def restore(
     from pyswarm.host.nodeconfig import Ports
 
     app = current_app()
+    if app.host.startswith("ssh://"):
+        raise Invalid(f"`restore` acts on this machine: copy {file} to the server, and run it there")
     passphrase = _read_or_prompt_passphrase(file, passphrase_file)
     options = initializing.InitOptions(
         state_dir=app.state_dir,

@@ -4,7 +4,8 @@ membership."""
 from __future__ import annotations
 
 import platform
-from collections.abc import Mapping
+import sys
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -15,12 +16,16 @@ from cli.lazy import GoCommand, option_set
 from cli.output.table import executed, inspected, parsed
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
+from cli.ssh.options import given_flags, ssh_options, sudo_password
+from cli.ssh.remote_command import on_selected_machine
 from pyswarm import __version__
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.errors import Locked, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Invalid, Locked, NotFound, PyswarmError, Unavailable
 
 if TYPE_CHECKING:
+    from ipaddress import IPv4Network
+
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
     from pyswarm.objects import Cluster, Node
@@ -167,10 +172,62 @@ port_options = option_set(
 """The flags that set a manager's listen addresses."""
 
 
+def manager_ports(flags: Mapping[str, Any]) -> list[int]:
+    """Return the TCP ports of a manager that is started with these flags."""
+    given = (flags[name].partition(":")[2] for name in ("listen_addr", "advertise_addr"))
+    join = next((int(port) for port in given if port.isdecimal()), flags["join_port"])
+    return [join, flags["api_port"], flags["etcd_client_port"], flags["etcd_peer_port"]]
+
+
 @click.command(cls=GoCommand)
+@click.argument("server", default="", metavar="[ssh://[USER@]HOST[:PORT]]")
+@click.option(
+    "--context-name", default="", help="With ssh://: name of the new context (default: the host's name)."
+)
+@ssh_options
 @port_options
 @init_options
 def init(
+    server: str,
+    context_name: str,
+    open_firewall: Sequence[IPv4Network],
+    sudo_password_stdin: bool,
+    **flags: Any,
+) -> None:
+    """Create a cluster with this machine, or a server, as its first manager.
+
+    With an ssh:// address, the server is checked and gets the pyswarm of this machine, and a context for the cluster
+    becomes the current one. If a step fails, the server is left as it was. Running the command again is safe."""
+    app = current_app()
+    server = server or (app.host if app.host.startswith("ssh://") else "")
+    if not server:
+        if context_name or open_firewall or sudo_password_stdin:
+            raise click.UsageError(
+                "--context-name, --open-firewall and --sudo-password-stdin need an ssh:// address"
+            )
+        _init_here(**flags)
+        return
+    from dataclasses import replace
+
+    from cli.app import SOCKET_NAME
+    from cli.ssh import address, provisioning
+
+    login = address.parse(server)
+    if flags["run"]:
+        login = replace(login, path=f"{flags['run'].rstrip('/')}/{SOCKET_NAME}")
+    request = provisioning.Request(
+        flags=given_flags(without=("context_name", "open_firewall", "sudo_password_stdin")),
+        manager_ports=manager_ports(flags),
+        open_to=open_firewall,
+        ask_password=partial(sudo_password, sudo_password_stdin),
+        state_dir=flags["state"],
+    )
+    provisioning.init(
+        app, address.parse(str(login)), request, context=context_name, data_path_port=flags["data_path_port"]
+    )
+
+
+def _init_here(
     default_addr_pool: tuple[str, ...],
     external_ca: tuple[str, ...],
     label: tuple[str, ...],
@@ -184,7 +241,6 @@ def init(
     join_port: int,
     **flags: Any,  # passed to InitOptions unchanged
 ) -> None:
-    """Create a cluster with this machine as its first manager."""
     from pathlib import Path
 
     from cli.commands.trust import UNLOCK_HINT, external_cas
@@ -224,6 +280,7 @@ def init(
     is_flag=True,
     help="Stop running daemons first, for example to load a new version. Containers keep running.",
 )
+@on_selected_machine
 def start(restart: bool) -> None:
     """Start this node's daemons if they are not running, for example after a reboot without systemd."""
     from cli.machine import initializing
@@ -240,15 +297,23 @@ def start(restart: bool) -> None:
     click.echo(f"Node {config.node_id} is up" + (", but locked: run `pyswarm unlock`." if locked else "."))
 
 
+join_options = option_set(
+    click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
+    click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
+    click.option("--data-path-addr", default="", help="Address or interface for data path traffic."),
+    click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
+    _agent_options,
+    port_options,
+)
+"""The flags of `join` that `node add` passes on."""
+
+
 @click.command(cls=GoCommand)
 @click.argument("remote", metavar="HOST:PORT")
-@click.option("--token", required=True, help="Token for entry into the swarm.")
-@click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
-@click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active")
-@click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
-@click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377).")
-@_agent_options
-@port_options
+@click.option(
+    "--token", required=True, help="Token for entry into the swarm; - reads it from standard input."
+)
+@join_options
 def join(
     api_port: int,
     etcd_client_port: int,
@@ -262,6 +327,10 @@ def join(
     from pyswarm.host.nodeconfig import Ports
 
     app = current_app()
+    if app.host.startswith("ssh://"):
+        raise Invalid(f"`join` acts on this machine: to add a server, run `pyswarm node add {app.host}`")
+    if flags["token"] == "-":
+        flags["token"] = sys.stdin.readline().strip()
     options = joining.JoinOptions(
         state_dir=app.state_dir,
         run_dir=app.run_dir,
@@ -276,6 +345,7 @@ def join(
 @click.command(cls=GoCommand)
 @click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
 @click.option("--purge", is_flag=True, help="Also delete this node's volumes and images.")
+@on_selected_machine
 def leave(force: bool, purge: bool) -> None:
     """Leave the cluster. This stops the node's containers and deletes its cluster state."""
     from cli.machine import leaving
@@ -477,7 +547,7 @@ def version(format: str) -> None:
         "DefaultAPIVersion": "1.50",
         "ApiVersion": "1.50",
         "PythonVersion": platform.python_version(),
-        "Os": "linux",
+        "Os": sys.platform,
         "Arch": normal_architecture(platform.machine()),
         "Context": app.context or context_store.current(),
     }

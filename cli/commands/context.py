@@ -15,6 +15,7 @@ from cli.lazy import LazyGroup, option_set
 from cli.output.inspection import Failures
 from cli.output.table import Layout, formatted, inspected, row
 from cli.parsing.values import pairs
+from cli.ssh import address as ssh_address
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 
@@ -37,7 +38,11 @@ def context() -> None:
 _FILE = click.Path(exists=True, dir_okay=False)
 _endpoint_options = option_set(
     click.option("--description", help="Description of the context."),
-    click.option("--host", default="", help="Address of the managers' API: tcp://host:2378[,host:2378...]."),
+    click.option(
+        "--host",
+        default="",
+        help="The managers: ssh://user@host[,user@host...] or tcp://host:2378[,host:2378...].",
+    ),
     click.option("--ca", type=_FILE, help="PEM file of the cluster's CA."),
     click.option("--cert", type=_FILE, help="PEM file of the client certificate."),
     click.option("--key", type=_FILE, help="PEM file of the certificate's key."),
@@ -60,15 +65,19 @@ def _stored(
     words = pairs(endpoint.split(",")) if endpoint else {}
     found = {word: value or words.get(word, "") for word, value in given.items()}
     known = context_store.stored(base) if base else None
-    missing = [f"--{word}" for word, value in found.items() if not value] if known is None else []
-    if missing:
-        raise Invalid(
-            f"a context needs {', '.join(missing)}: run `pyswarm context export {name}` on a manager, and "
-            f"`pyswarm context import {name} FILE` here"
-        )
     host = found["host"] or (known.context.host if known else "")
-    if not host.startswith("tcp://"):
-        raise Invalid(f"invalid host {host!r}: use tcp://address:port")
+    certified = known is not None and bool(known.cert)
+    missing = [] if certified else [f"--{word}" for word in ("ca", "cert", "key") if not found[word]]
+    if host.startswith(ssh_address.SCHEME):
+        ssh_address.parse_list(host)
+        missing = missing if len(missing) < 3 else []  # the login itself can be the credential
+    if missing or not host:
+        raise Invalid(
+            f"a context needs {', '.join(missing if host else ['--host', *missing])}: use --host ssh://user@host, or "
+            f"run `pyswarm context export {name}` on a manager, and `pyswarm context import {name} FILE` here"
+        )
+    if not host.startswith(("tcp://", ssh_address.SCHEME)):
+        raise Invalid(f"invalid host {host!r}: use ssh://user@host or tcp://address:port")
     if description is None:
         description = known.context.description if known else ""
 
@@ -89,7 +98,7 @@ def _stored(
 @_endpoint_options
 @click.option("--from", "base", default="", metavar="CONTEXT", help="Copy unset values from this context.")
 def create(name: str, base: str, **options: Any) -> None:
-    """Create a context from a manager's address and a client certificate."""
+    """Create a context from an SSH login on a manager, or from its address and a client certificate."""
     context_store.create(_stored(name, base=base, **options))
     click.echo(name)
     click.echo(f'Successfully created context "{name}"', err=True)

@@ -1,4 +1,4 @@
-"""`pyswarm node`: ls, inspect, ps, update, promote, demote, rm."""
+"""`pyswarm node`: add, ls, inspect, ps, update, promote, demote, rm."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from cli.app import (
 from cli.commands import node_settings
 from cli.commands.completion import complete
 from cli.commands.service import show_tasks
-from cli.lazy import LazyGroup
+from cli.lazy import Entry, LazyGroup
 from cli.output import inspection, pretty, rows
 from cli.output.table import formatted
 from cli.output.wrap import paragraph
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
 @click.group(
     cls=LazyGroup,
+    entries={"add": Entry("cli.commands.node_add:add", "Install pyswarm on servers over SSH, and join them")},
     meant={
         **dict.fromkeys(("cordon", "pause"), "update --availability pause"),
         **dict.fromkeys(("uncordon", "activate"), "update --availability active"),

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 @click.group(
     cls=LazyGroup,
     entries={
-        "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine"),
+        "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH"),
         "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager"),
         "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens"),
         "leave": Entry("cli.commands.cluster:leave", "Leave the cluster"),

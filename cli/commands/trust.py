@@ -245,14 +245,13 @@ def unlock() -> None:
 async def _wait_until_unlocked(app: App) -> None:
     """Wait until the manager answers and is no longer locked. Raises Unavailable with its last error after a
     timeout."""
-    from pyswarm.client import Client
     from pyswarm.host.deadline import IdleDeadline
     from pyswarm.host.startup import daemons_busy
 
     deadline = IdleDeadline(UNLOCK_TIMEOUT, lambda: daemons_busy(app.state_dir))
     while True:
         try:
-            async with Client.local(app.socket, 5.0) as client:
+            async with app.connection() as client:
                 await client.info()
                 return
         except (Locked, Unavailable) as error:

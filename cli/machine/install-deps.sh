@@ -17,7 +17,7 @@ fi
 examples=(debootstrap curl)
 # Docker's libraries for node are tested with whatever npm there is.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql prometheus redis-server restic sudo systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap

@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from cli.lazy import GoCommand
+from cli.ssh.remote_command import on_selected_machine
 from pyswarm.errors import Fatal, Invalid
 
 PROGRAM = Path(__file__).with_name("install-deps.sh")
@@ -46,6 +47,7 @@ def _check_distribution() -> None:
 @click.command(cls=GoCommand)
 @click.option("--check", is_flag=True, help="Only list the missing packages; exit with 1 if there are any.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before installing.")
+@on_selected_machine
 def setup(check: bool, yes: bool) -> int:
     """Install the distribution's packages that a node needs, using apt."""
     names = missing()

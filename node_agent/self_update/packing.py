@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 import zipfile
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -23,6 +24,7 @@ from typing import Any, Literal
 
 PACKAGED = "/usr/lib/pyswarm"
 """Where the Debian package keeps its environment."""
+_ROOT = Path(__file__).resolve().parents[2]
 _SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 _ORIGIN = "origin.json"
 _PIPS = ("INSTALLER", "REQUESTED", "RECORD", "direct_url.json", _ORIGIN)
@@ -46,9 +48,8 @@ class Unpackable(Exception):
 def installed() -> Installed:
     """Return the installation that this interpreter belongs to."""
     found = metadata.distribution("pyswarm")
-    checkout = Path(__file__).resolve().parents[2]
-    if (checkout / "pyproject.toml").exists() or origin().get("dir_info", {}).get("editable"):
-        return Installed("checkout", found.version, str(checkout), _system())
+    if (_ROOT / "pyproject.toml").exists() or origin().get("dir_info", {}).get("editable"):
+        return Installed("checkout", found.version, str(_ROOT), _system())
     return Installed("deb" if sys.prefix == PACKAGED else "wheel", found.version, sys.prefix, _system())
 
 
@@ -110,7 +111,7 @@ def pack(kind: str, directory: Path) -> Path:
     if kind == "deb":
         return _deb(directory)
     if kind == "wheel":
-        return _wheel(metadata.distribution("pyswarm"), directory)
+        return repack(metadata.distribution("pyswarm"), directory)
     raise Unpackable("pyswarm runs from a checkout here: build a package with `make deb`, and pass that")
 
 
@@ -158,20 +159,76 @@ def _take(path: Path, to: Path) -> None:
 # ------------------------------------------------------------------------------ wheels
 
 
-def _wheel(found: metadata.Distribution, directory: Path) -> Path:
-    """Build a wheel of the files that pip recorded, in PyPA's binary distribution format."""
+def own_wheel(directory: Path) -> Path:
+    """Pack this pyswarm as a wheel, however it is installed. Raises Unpackable."""
+    project = _checkout_project()
+    if project is None:
+        return repack(metadata.distribution("pyswarm"), directory)
+    from pyswarm import __version__
+
+    patterns = project["tool"]["setuptools"]["packages"]["find"]["include"]
+    tops = (top for each in patterns for top in _ROOT.glob(each) if (top / "__init__.py").exists())
+    paths = (path for top in tops for path in top.rglob("*") if path.is_file())
+    files = {str(path.relative_to(_ROOT)): path for path in paths if "__pycache__" not in path.parts}
+    fields = ["Metadata-Version: 2.1", "Name: pyswarm", f"Version: {__version__}"]
+    fields += [f"Requires-Python: {project['project']['requires-python']}"]
+    fields += [f"Requires-Dist: {each}" for each in requirements()]
+    scripts = [f"{name} = {target}" for name, target in project["project"]["scripts"].items()]
+    described = {
+        "METADATA": fields,
+        "WHEEL": ["Wheel-Version: 1.0", "Generator: pyswarm", "Root-Is-Purelib: true", "Tag: py3-none-any"],
+        "entry_points.txt": ["[console_scripts]", *scripts],
+    }
+    with tempfile.TemporaryDirectory() as scratch:
+        info = f"pyswarm-{__version__}.dist-info"
+        for name, lines in described.items():
+            files[f"{info}/{name}"] = Path(scratch, name)
+            files[f"{info}/{name}"].write_text("".join(f"{line}\n" for line in lines))
+        return _write_wheel(directory, info, "py3-none-any", files)
+
+
+def requirements() -> Sequence[str]:
+    """Return what this pyswarm depends on. A checkout may have changed since pip recorded that."""
+    project = _checkout_project()
+    return project["project"]["dependencies"] if project is not None else metadata.requires("pyswarm") or ()
+
+
+def _checkout_project() -> Mapping[str, Any] | None:
+    """Return pyproject.toml if this code runs from a checkout."""
+    path = _ROOT / "pyproject.toml"
+    project = tomllib.loads(path.read_text()) if path.is_file() else {}
+    return project if project.get("project", {}).get("name") == "pyswarm" else None
+
+
+def tags(found: metadata.Distribution) -> Sequence[str]:
+    """Return the compatibility tags of the wheel that a distribution was installed from."""
+    lines = (found.read_text("WHEEL") or "").splitlines()
+    return [line.removeprefix("Tag:").strip() for line in lines if line.startswith("Tag:")]
+
+
+def repack(found: metadata.Distribution, directory: Path) -> Path:
+    """Build a wheel of the files that pip recorded for a distribution. Raises Unpackable."""
     base = Path(str(found.locate_file("")))
     names = [str(path) for path in found.files or () if _own(path)]
-    info = next((name.partition("/")[0] for name in names if ".dist-info/" in name), "")
-    if not info or not (base / info / "WHEEL").exists():
-        raise Unpackable(f"the pyswarm in {base} was not installed by pip")
-    target = directory / f"{info.removesuffix('.dist-info')}-py3-none-any.whl"
+    info = next((top for name in names if (top := name.partition("/")[0]).endswith(".dist-info")), "")
+    if not info or not tags(found):
+        raise Unpackable(f"the {found.name} in {base} was not installed by pip")
+    parts = zip(*(tag.split("-") for tag in tags(found)), strict=True)
+    tag = "-".join(".".join(sorted({*part})) for part in parts)
+    return _write_wheel(directory, info, tag, {name: base / name for name in names})
+
+
+def _write_wheel(directory: Path, info: str, tag: str, files: Mapping[str, Path]) -> Path:
+    """Write files in PyPA's binary distribution format. `info` is the name of their `.dist-info` directory."""
+    target = directory / f"{info.removesuffix('.dist-info')}-{tag}.whl"
     record = io.StringIO()
     rows = csv.writer(record, lineterminator="\n")
-    with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-        for name in names:
-            data = (base / name).read_bytes()
-            archive.writestr(name, data)
+    with zipfile.ZipFile(
+        target, "w", zipfile.ZIP_DEFLATED, compresslevel=1, strict_timestamps=False
+    ) as archive:
+        for name, path in files.items():
+            data = path.read_bytes()
+            archive.write(path, name)  # with its mode: scripts stay executable
             digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
             rows.writerow((name, f"sha256={digest}", len(data)))
         rows.writerow((f"{info}/RECORD", "", ""))

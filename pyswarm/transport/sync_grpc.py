@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import socket
 import struct
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import unquote
 
 from pyswarm.api import METHOD
 from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
 from pyswarm.transport import wire
+
+T = TypeVar("T")
 
 LARGEST_REQUEST = 48 * 1024
 """In bytes. A server accepts 64 KiB before flow control is needed."""
@@ -35,9 +37,11 @@ class LocalStub:
     """Replaces `rpc.Stub` for calls that send all their input before the response. Its coroutines never need an event
     loop."""
 
-    def __init__(self, path: Path, timeout: float) -> None:
+    def __init__(self, path: Path | Callable[[], socket.socket], timeout: float) -> None:
+        """`path` is the socket, or a function that opens a connection to it."""
         self._path = path
         self._timeout = timeout
+        self._idle: list[_Connection] = []
 
     async def unary(self, name: str, request: object, *, timeout: float | None = None) -> Any:
         answers = [*self._call(name, [request], timeout or self._timeout)]
@@ -54,7 +58,23 @@ class LocalStub:
             yield message
 
     async def close(self, grace: float | None = None) -> None:
-        """Do nothing, since no connection stays open between calls."""
+        while self._idle:
+            self._idle.pop().close()
+
+    def _connection(self, size: int) -> _Connection:
+        """Return a connection that can send `size` bytes without flow control."""
+        if self._idle and self._idle[-1].sent + size <= LARGEST_REQUEST:
+            return self._idle.pop()
+        if callable(self._path):
+            return _Connection(self._path())
+        opened = socket.socket(socket.AF_UNIX)
+        try:
+            opened.settimeout(self._timeout)
+            opened.connect(str(self._path))
+        except OSError:
+            opened.close()
+            raise
+        return _Connection(opened)
 
     def _call(self, name: str, requests: Iterable[object], timeout: float | None) -> Iterator[Any]:
         method = METHOD[name]
@@ -63,52 +83,58 @@ class LocalStub:
         if len(data) > LARGEST_REQUEST:
             raise NotUnderstood("a request of this size needs flow control")
         try:
-            with socket.socket(socket.AF_UNIX) as connection:
-                connection.settimeout(timeout)
-                connection.connect(str(self._path))
-                connection.sendall(_request(method.path, data))
-                for answer in _answers(connection):
+            connection = self._connection(len(data))
+            try:
+                for answer in connection.call(method.path, data, timeout):
                     yield wire.from_bytes(method.response, answer)
+            finally:
+                # Only a connection over SSH costs enough to be worth keeping.
+                if connection.finished and callable(self._path):
+                    self._idle.append(connection)
+                else:
+                    connection.close()
         except TimeoutError:
             raise of_status(DEADLINE_EXCEEDED, "") from None
         except OSError as error:
             raise Unreachable(f"failed to connect to the manager: {error.strerror}") from None
 
 
-def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
-    return struct.pack(">I", len(data))[1:] + struct.pack(">BBI", kind, flags, stream) + data
+def without_loop(work: Coroutine[Any, Any, T]) -> T:
+    """Return the result of a coroutine that awaits only the calls of a `LocalStub`."""
+    try:
+        work.send(None)
+    except StopIteration as done:
+        return done.value
+    raise AssertionError("a read-only command may await only unary calls")
 
 
-def _request(path: str, data: bytes) -> bytes:
-    settings = b"".join(struct.pack(">HI", *each) for each in (_NO_TABLE, _NO_PUSH, _WINDOW))
-    # Indexes into HPACK's static table: POST, http, and the names :path, :authority and content-type.
-    headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
-    headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
-    pieces = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
-    return b"".join(
-        (
-            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
-            _frame(_SETTINGS, 0, 0, settings),
-            _frame(8, 0, 0, struct.pack(">I", 2**31 - 1 - 65535)),  # the connection's own window
-            _frame(_HEADERS, _END_HEADERS, 1, headers),
-            *(_frame(_DATA, 0, 1, piece) for piece in pieces[:-1]),
-            _frame(_DATA, _END_STREAM, 1, pieces[-1]),
-        )
-    )
+class _Connection:
+    """An HTTP/2 connection that carries one call after the other."""
 
+    def __init__(self, opened: socket.socket) -> None:
+        self._socket = opened
+        self._file = opened.makefile("rb")
+        self._stream = -1
+        self.sent = 0
+        """Bytes of all requests so far."""
+        self.finished = False
+        """Whether the server has ended the last call."""
 
-def _text(text: str) -> bytes:
-    """Encode a string of fewer than 127 bytes."""
-    return bytes((len(text),)) + text.encode()
+    def close(self) -> None:
+        self._file.close()
+        self._socket.close()
 
-
-def _answers(connection: socket.socket) -> Iterator[bytes]:
-    """Yield the server's messages. Raises the error that the call ends with, if any."""
-    body, block, ending = b"", b"", False
-    with connection.makefile("rb") as file:
-        while len(head := file.read(9)) == 9:
+    def call(self, path: str, data: bytes, timeout: float | None) -> Iterator[bytes]:
+        """Yield the server's messages. Raises the error that the call ends with, if any."""
+        self._stream, self.sent, self.finished = self._stream + 2, self.sent + len(data), False
+        self._socket.settimeout(timeout)
+        self._socket.sendall((_preface() if self._stream == 1 else b"") + _request(self._stream, path, data))
+        body, block, ending = b"", b"", False
+        while len(head := self._file.read(9)) == 9:
             kind, flags = head[3], head[4]
-            data = file.read(int.from_bytes(head[:3], "big"))
+            data = self._file.read(int.from_bytes(head[:3], "big"))
+            if int.from_bytes(head[5:], "big") not in (0, self._stream):
+                continue  # the rest of an earlier call
             if kind == _DATA:
                 messages, body = _split(body + _unpadded(data, flags))
                 yield from messages
@@ -119,13 +145,43 @@ def _answers(connection: socket.socket) -> Iterator[bytes]:
                 block += data
                 if flags & _END_HEADERS:
                     if ending:
+                        self.finished = True
                         return _check(_fields(block))
                     block = b""
             elif kind in (_SETTINGS, _PING) and not flags & _ACK:
-                connection.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
+                self._socket.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
             elif kind in (_RESET, _GOAWAY):
                 break
-    raise Unavailable("the connection was closed before the answer came")
+        raise Unavailable("the connection was closed before the answer came")
+
+
+def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
+    return struct.pack(">I", len(data))[1:] + struct.pack(">BBI", kind, flags, stream) + data
+
+
+def _preface() -> bytes:
+    settings = b"".join(struct.pack(">HI", *each) for each in (_NO_TABLE, _NO_PUSH, _WINDOW))
+    window = _frame(8, 0, 0, struct.pack(">I", 2**31 - 1 - 65535))  # the connection's own
+    return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(_SETTINGS, 0, 0, settings) + window
+
+
+def _request(stream: int, path: str, data: bytes) -> bytes:
+    # Indexes into HPACK's static table: POST, http, and the names :path, :authority and content-type.
+    headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
+    headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
+    pieces = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
+    return b"".join(
+        (
+            _frame(_HEADERS, _END_HEADERS, stream, headers),
+            *(_frame(_DATA, 0, stream, piece) for piece in pieces[:-1]),
+            _frame(_DATA, _END_STREAM, stream, pieces[-1]),
+        )
+    )
+
+
+def _text(text: str) -> bytes:
+    """Encode a string of fewer than 127 bytes."""
+    return bytes((len(text),)) + text.encode()
 
 
 def _split(body: bytes) -> tuple[list[bytes], bytes]:

@@ -91,6 +91,11 @@ class SystemdMachine:
             raise AssertionError(f"{' '.join(command)}: {done.returncode}\n{done.stdout}{done.stderr}")
         return done.stdout
 
+    @property
+    def pid(self) -> int:
+        """The id, on the host, of the machine's first process."""
+        return self._init()
+
     def pyswarm(self, *arguments: str) -> str:
         return self.run(sys.executable, "-m", "cli.main", *arguments)
 

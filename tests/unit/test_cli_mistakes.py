@@ -83,9 +83,9 @@ def test_without_a_local_manager_a_stored_context_is_suggested(
     monkeypatch.delenv("PYSWARM_CONTEXT", raising=False)
     app = App(state_dir=tmp_path, run_dir=tmp_path)
     with pytest.raises(Unavailable, match="pyswarm init"):
-        app.client()
+        app.run(lambda client: client.info())
     context_store.create(
         context_store.Stored(context_store.Context("office", "tcp://office:2378"), b"", b"", b"")
     )
     with pytest.raises(Unavailable, match="pyswarm context use office"):
-        app.client()
+        app.run(lambda client: client.info())

@@ -1,0 +1,42 @@
+"""`pyswarm node add`: installs pyswarm on servers over SSH, and joins them to the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from ipaddress import IPv4Network
+from typing import Any
+
+import click
+
+from cli.app import current_app
+from cli.commands.cluster import join_options, manager_ports
+from cli.lazy import GoCommand
+from cli.ssh import address, options
+
+
+@click.command(cls=GoCommand)
+@click.argument("servers", nargs=-1, required=True, metavar="ssh://[USER@]HOST[:PORT]...")
+@click.option("--role", type=click.Choice(("worker", "manager")), default="worker", show_default=True)
+@options.ssh_options
+@join_options
+def add(
+    servers: tuple[str, ...],
+    role: str,
+    open_firewall: Sequence[IPv4Network],
+    sudo_password_stdin: bool,
+    **flags: Any,  # passed to `pyswarm join` on the servers
+) -> None:
+    """Install pyswarm on servers over SSH, and join them to the cluster.
+
+    All servers are checked before any is changed. They get the version of this machine. A server on which a step fails
+    is left as it was, and one that is already a node of the cluster only gets the firewall rules."""
+    from cli.ssh import provisioning
+
+    request = provisioning.Request(
+        flags=options.given_flags(without=("role", "open_firewall", "sudo_password_stdin")),
+        manager_ports=manager_ports(flags),
+        open_to=open_firewall,
+        ask_password=partial(options.sudo_password, sudo_password_stdin),
+    )
+    provisioning.add_nodes(current_app(), [address.parse(each) for each in servers], role, request)

@@ -1,0 +1,166 @@
+"""Connects to the managers that `--host` or a context names, and keeps the context's list of managers current."""
+
+from __future__ import annotations
+
+import contextlib
+import ipaddress
+import socket
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cli import context_store, known_nodes
+from cli.known_nodes import KnownNodes
+from cli.ssh import address as ssh_address
+from cli.ssh.address import Address
+from pyswarm.client import Client
+from pyswarm.errors import Invalid, PyswarmError, Unavailable
+from pyswarm.objects import Node
+from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
+
+if TYPE_CHECKING:
+    from cli.ssh.tunnel import Tunnel
+
+LEARN_TIMEOUT = 2.0
+"""Seconds that a finished command may be delayed by asking for the managers."""
+
+
+class Endpoint:
+    """The remote end of one command."""
+
+    def __init__(self, host: str, context: str) -> None:
+        """`host` overrides the context's addresses; the context then provides only its certificate."""
+        self._context = "" if host else context
+        self._host = host or context_store.load(context).host
+        self._known = known_nodes.load(context) if self._context else KnownNodes()
+        self._over_ssh = self._host.startswith(ssh_address.SCHEME)
+        certified = context and (context_store.has_certificate(context) or not self._over_ssh)
+        self._tls = context_store.tls_of(context) if certified else None
+        self._tunnel: Tunnel | None = None
+        self._tried_first: Address | None = None
+
+    @property
+    def login(self) -> Address | None:
+        """The SSH address in use, if any."""
+        return self._tunnel.addresses[0] if self._tunnel is not None else None
+
+    async def connect(self, *, at_once: bool = False) -> Client:
+        """Return a client, which is valid until `close`. For `at_once`, see `Client.local`."""
+        if self._over_ssh:
+            return await self._connect_over_ssh(at_once)
+        scheme, _, rest = self._host.partition("://") if "://" in self._host else ("tcp", "", self._host)
+        if scheme == "unix":
+            return Client.local(Path(rest), at_once=at_once)
+        if scheme != "tcp" or not rest:
+            raise Invalid(
+                f"invalid host {self._host!r}: use ssh://user@host, unix:///path/to/socket or tcp://address:port"
+            )
+        if self._tls is None:
+            raise Invalid(
+                f"{self._host}: a remote manager requires a client certificate: create a context for it with "
+                "`pyswarm context create` and select it with --context, or use ssh://user@host"
+            )
+        if at_once:
+            raise NotUnderstood("TLS needs the gRPC library")
+        return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
+
+    async def _connect_over_ssh(self, at_once: bool) -> Client:
+        from cli.ssh.tunnel import Tunnel
+
+        if at_once and self._tls is not None:
+            raise NotUnderstood("TLS needs the gRPC library")
+        addresses = ssh_candidates(self._host, self._known)
+        self._tried_first = addresses[0]
+        self._tunnel = Tunnel(addresses, tls=self._tls, verify=self._verify)
+        return self._tunnel.simple_client() if at_once else await self._tunnel.client()
+
+    def _verify(self, address: Address, tunnel: Tunnel) -> None:
+        """Raise Unavailable if an address that the user never gave leads to another cluster. A node's private address
+        can be a different machine on the client's network. With TLS, the root CA rules that out."""
+        used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
+        if self._tls is not None or str(address) in used:
+            return
+
+        async def cluster_id() -> str:
+            async with tunnel.simple_client() as client:
+                cluster = (await client.info()).cluster
+                return cluster.id if cluster is not None else ""
+
+        with contextlib.closing(tunnel):
+            if without_loop(cluster_id()) != self._known.cluster:
+                raise Unavailable(f"{address} belongs to another cluster than the context {self._context!r}")
+
+    def close(self) -> None:
+        if self._tunnel is not None:
+            self._tunnel.close()
+
+    async def learn(self, client: Client) -> None:
+        """Store the cluster's current managers in the context. A failure leaves the list as it is."""
+        if self.login != self._tried_first:
+            click.echo(f"warning: {self._tried_first} is unavailable; used {self.login}", err=True)
+        if not self._context:
+            return
+        with contextlib.suppress(PyswarmError, NotUnderstood):
+            managers = await client.managers(timeout=LEARN_TIMEOUT)
+            stored = known = known_nodes.load(self._context)
+            if self.login is None:
+                apis = (node.manager_status.api for node in managers if node.manager_status is not None)
+                known = replace(known, managers=tuple(filter(None, apis)))
+            else:
+                if all(known.logins.get(node.id) != str(self.login) for node in managers):
+                    info = await client.info()
+                    cluster = info.cluster.id if info.cluster is not None else ""
+                    logins = known.logins if cluster == known.cluster else {}
+                    known = KnownNodes(cluster, logins={**logins, info.node_id: str(self.login)})
+                known = with_ssh_managers(known, managers, self.login)
+            if known != stored:
+                known_nodes.save(self._context, known)
+
+
+def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:
+    """Return `known` with an SSH address for each manager. One that has never been reached is assumed to have the
+    current login's user and port, at its advertised address. Pure."""
+    reached = [known.logins[node.id] for node in managers if node.id in known.logins]
+    others = (node.manager_status for node in managers if node.id not in known.logins)
+    hosts = (_ip(status.api.rpartition(":")[0]) for status in others if status is not None)
+    assumed = [str(replace(used, host=host)) for host in hosts if host]
+    return replace(known, managers=(*reached, *assumed), preferred=str(used))
+
+
+def ssh_candidates(host: str, known: KnownNodes) -> list[Address]:
+    """Return the addresses to try: the one that answered last, the configured ones, then the learned ones. Pure."""
+    learned = map(ssh_address.parse, known.managers)
+    addresses = dict.fromkeys((*ssh_address.parse_list(host), *learned))
+    return sorted(addresses, key=lambda address: str(address) != known.preferred)
+
+
+def grpc_target(addresses: Sequence[str]) -> str:
+    """Return a gRPC target that tries each `host:port` in turn. gRPC takes several addresses only as IP addresses of
+    one family, so names are resolved here."""
+    found: list[tuple[str, str]] = []
+    for address in addresses:
+        host, _, port = address.rpartition(":")
+        host = host.strip("[]")
+        if _ip(host):
+            found.append((host, port))
+        elif len(addresses) > 1:
+            with contextlib.suppress(OSError, UnicodeError):
+                answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+                found += [(str(answer[4][0]), port) for answer in answers]
+    pairs = dict.fromkeys(found)
+    if not pairs:
+        return f"dns:///{addresses[0]}"
+    if not any(":" in ip for ip, _ in pairs):
+        return "ipv4:" + ",".join(f"{ip}:{port}" for ip, port in pairs)
+    return "ipv6:" + ",".join(f"[{ip if ':' in ip else f'::ffff:{ip}'}]:{port}" for ip, port in pairs)
+
+
+def _ip(text: str) -> str:
+    """Return the text if it is an IP address, otherwise ""."""
+    try:
+        return str(ipaddress.ip_address(text))
+    except ValueError:
+        return ""

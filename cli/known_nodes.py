@@ -1,0 +1,42 @@
+"""What a context has learned about its cluster: the managers to fail over to, and how to log in to nodes.
+
+It is kept in `nodes.json` in the context's directory, and can be deleted at any time."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+
+from cli import context_store
+
+
+@dataclass(frozen=True, slots=True)
+class KnownNodes:
+    cluster: str = ""
+    """The cluster's id."""
+    managers: tuple[str, ...] = ()
+    """`host:port` or `ssh://...` of each manager."""
+    logins: Mapping[str, str] = field(default_factory=dict[str, str])
+    """By node id: an `ssh://` address at which the node has been reached."""
+    preferred: str = ""
+    """The `ssh://` address that answered last."""
+
+
+def load(context: str) -> KnownNodes:
+    try:
+        raw = json.loads((context_store.directory(context) / context_store.KNOWN_NODES).read_text())
+        return KnownNodes(raw["cluster"], tuple(raw["managers"]), dict(raw["logins"]), raw["preferred"])
+    except (OSError, ValueError, KeyError, TypeError):
+        return KnownNodes()
+
+
+def save(context: str, known: KnownNodes) -> None:
+    """Replace the file atomically. A context in a read-only directory works without it."""
+    path = context_store.directory(context) / context_store.KNOWN_NODES
+    fresh = path.with_suffix(f".{os.getpid()}")
+    with contextlib.suppress(OSError):
+        fresh.write_text(json.dumps(asdict(known), indent=2))
+        fresh.replace(path)

@@ -1,0 +1,1 @@
+"""Reaches managers and installs nodes through the system's `ssh`."""

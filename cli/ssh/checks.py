@@ -1,0 +1,127 @@
+"""Decides from a server's facts whether it can become a node. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from pyswarm.docker import human
+
+HOME = "/opt/pyswarm"
+LEAST_FREE = 1024**3
+"""Bytes. The packages and pyswarm take about half of this."""
+LEAST_PYTHON = (3, 11)
+_MARK = "pyswarm-fact "
+
+
+@dataclass(frozen=True, slots=True)
+class Membership:
+    cluster_id: str
+    node_id: str
+    role: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    """What `probe` in `server.sh` reports."""
+
+    system: str = ""
+    """Such as `debian 12`."""
+    has_apt: bool = False
+    machine: str = ""
+    """As `uname -m` prints it."""
+    python: tuple[int, int] | None = None
+    """The version that is installed or that apt would install; None if apt has no lists yet."""
+    free: Mapping[str, int] = field(default_factory=dict[str, int])
+    """Free bytes by directory."""
+    listening: frozenset[int] = frozenset()
+    """TCP ports."""
+    firewall: str = ""
+    program: str = ""
+    """The path of the installed pyswarm."""
+    version: str = ""
+    occupied: bool = False
+    """Whether something else is in `HOME`."""
+    member: Membership | None = None
+    unreachable: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The error by `host:port`."""
+
+
+def parse(lines: Iterable[str]) -> Facts:
+    """Parse the output of `probe`. Other lines, such as a login script's, are ignored."""
+    pairs = [_first_word(line.partition(_MARK)[2]) for line in lines if _MARK in line]
+    last = dict(pairs)
+
+    def split(wanted: str) -> list[tuple[str, str]]:
+        return [_first_word(value) for name, value in pairs if name == wanted]
+
+    python = re.search(r"(\d+)\.(\d+)", last.get("python", ""))
+    return Facts(
+        system=last.get("system", "").strip(),
+        has_apt=bool(last.get("apt")),
+        machine=last.get("machine", ""),
+        python=(int(python[1]), int(python[2])) if python else None,
+        free={place: int(size) for size, place in split("free") if size.isdecimal()},
+        listening=frozenset(int(each.rpartition(":")[2], 16) for each in last.get("listening", "").split()),
+        firewall=last.get("firewall", ""),
+        program=last.get("program", ""),
+        version=last.get("version", "").rpartition(" ")[2],
+        occupied="occupied" in last,
+        member=_membership(last["node"]) if "node" in last else None,
+        unreachable=dict(split("unreachable")),
+    )
+
+
+def _first_word(text: str) -> tuple[str, str]:
+    """Split off the first word."""
+    word, _, rest = text.strip().partition(" ")
+    return word, rest
+
+
+def _membership(settings: str) -> Membership:
+    try:
+        found = json.loads(settings)
+        return Membership(found["cluster_id"], found["node_id"], found["role"])
+    except (ValueError, KeyError, TypeError):
+        return Membership("unknown", "unknown", "node")
+
+
+def needs_program(facts: Facts, version: str) -> bool:
+    """Return whether pyswarm must be installed. A node keeps its version: changing that is an upgrade."""
+    return not facts.program or (facts.member is None and facts.version != version)
+
+
+def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
+    """Yield what keeps the machine from becoming a node of this version that listens on these ports."""
+    if not facts.has_apt:
+        yield (
+            f"{facts.system or 'its distribution'} has no apt: use Debian or Ubuntu, or install pyswarm there by hand "
+            "(`pyswarm setup` lists the packages) and run `pyswarm init` or `pyswarm join` on it"
+        )
+    if needs_program(facts, version):
+        yield from _installation_problems(facts, version)
+    if facts.member is None and (taken := sorted(facts.listening.intersection(ports))):
+        yield (
+            f"another program listens on port {', '.join(map(str, taken))}: find it with `ss -ltnp` and stop it. If "
+            "it is Docker Swarm, see `pyswarm migrate`"
+        )
+
+
+def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
+    if facts.python is not None and facts.python < LEAST_PYTHON:
+        yield (
+            f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use Debian 12, "
+            "Ubuntu 24.04 or a later release"
+        )
+    if facts.program and not facts.program.startswith(f"{HOME}/"):
+        yield (
+            f"it has pyswarm {facts.version or 'of an unknown version'} in {facts.program}, and this machine has "
+            f"{version}: upgrade or uninstall that one"
+        )
+    if facts.occupied:
+        yield f"{HOME} exists and is not an installation of pyswarm: move it away"
+    for place, size in facts.free.items():
+        if size < LEAST_FREE:
+            yield f"{place} has {human.binary_size(size)} free, and needs {human.binary_size(LEAST_FREE)}"

@@ -1,0 +1,110 @@
+"""Runs commands on a server with the system's `ssh`, over one connection that later commands reuse."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import signal
+import stat
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import IO
+
+from cli.ssh.address import Address
+from pyswarm.errors import Invalid, MissingProgram, Unavailable
+
+SSH_FAILED = 255
+"""The exit code with which `ssh` reports its own failures."""
+_OPTIONS = (
+    *("ControlMaster=auto", "ControlPersist=10m"),
+    *("ConnectTimeout=15", "ServerAliveInterval=5", "ServerAliveCountMax=3"),
+    # Settings for interactive logins, which the user's configuration may have for this host
+    *("RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no"),
+)
+_LONGEST_DIRECTORY = 45
+"""A socket's path has at most 103 bytes on macOS, and `ssh` appends 58."""
+
+Stream = int | IO[bytes]
+
+
+def socket_directory() -> Path:
+    """Return this user's private directory for sockets. Raises Invalid if another user could have access to it."""
+    place = Path(os.environ.get("XDG_RUNTIME_DIR") or "/tmp", f"pyswarm-ssh-{os.geteuid()}")
+    if len(bytes(place)) > _LONGEST_DIRECTORY or not os.access(place.parent, os.W_OK):
+        place = Path("/tmp", place.name)
+    place.mkdir(mode=0o700, exist_ok=True)
+    found = place.lstat()
+    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
+        raise Invalid(
+            f"{place} is not a private directory of this user, so SSH connections cannot be kept there: remove it, "
+            "or set XDG_RUNTIME_DIR to another directory"
+        )
+    return place
+
+
+def _command_line(address: Address, *options: str) -> list[str]:
+    """$PYSWARM_SSH replaces `ssh`. Its options come first, so they take precedence."""
+    try:
+        program = shlex.split(os.environ.get("PYSWARM_SSH", "")) or ["ssh"]
+    except ValueError as error:
+        raise Invalid(f"PYSWARM_SSH is not a valid command line: {error}") from None
+    settings = (*_OPTIONS, f'ControlPath="{socket_directory()}/%C"')
+    return [*program, *options, *(f"-o{each}" for each in settings), *address.arguments]
+
+
+def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Stream) -> subprocess.Popen[bytes]:
+    """Start a command on the server, with standard error on a pipe. `ssh` asks its questions on the terminal.
+
+    It does not receive Ctrl-C, because commands such as `compose up` still need the connection after that."""
+    line = [*_command_line(address), shlex.join(command)]
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    try:
+        return subprocess.Popen(line, stdin=stdin, stdout=stdout, stderr=subprocess.PIPE)
+    except FileNotFoundError:
+        raise _missing(line[0]) from None
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+def run(address: Address, command: Sequence[str], stdin: bytes = b"") -> subprocess.CompletedProcess[str]:
+    """Run a command on the server and return its result. Raises Unavailable if `ssh` itself fails."""
+    with start(address, command, subprocess.PIPE, subprocess.PIPE) as process:
+        try:
+            output, errors = (data.decode(errors="replace") for data in process.communicate(stdin))
+        finally:
+            process.terminate()
+    if process.returncode == SSH_FAILED:
+        raise failure(address, errors)
+    return subprocess.CompletedProcess(command, process.returncode, output, errors)
+
+
+def attach(address: Address, command: Sequence[str], *, terminal: bool) -> int:
+    """Run a command on the server with this process's standard streams, and return its exit code."""
+    line = [*_command_line(address, *(["-t"] if terminal else [])), shlex.join(command)]
+    try:
+        code = subprocess.call(line)
+    except FileNotFoundError:
+        raise _missing(line[0]) from None
+    if code == SSH_FAILED:
+        raise failure(address, "")
+    return code
+
+
+def _missing(program: str) -> MissingProgram:
+    return MissingProgram(program, "openssh-client", "ssh:// addresses need it")
+
+
+def log_in_again(address: Address) -> None:
+    """Make the next command open a new connection. Commands that use the current one continue."""
+    subprocess.run(_command_line(address, "-O", "stop"), capture_output=True, check=False)
+
+
+def failure(address: Address, errors: str) -> Unavailable:
+    """Return the error for a failure of `ssh`, given its standard error."""
+    said = "".join(f"\n  {line}" for line in errors.strip().splitlines()) or "\n  the connection was closed"
+    return Unavailable(
+        f"the SSH connection to {address} failed:{said}\n"
+        f"Check that `{shlex.join(['ssh', *address.arguments])}` logs you in. For a new server, that also lets you "
+        "verify its host key"
+    )

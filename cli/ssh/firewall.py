@@ -1,0 +1,42 @@
+"""The firewall rules that nodes need between each other, as commands for ufw and firewalld. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """Shell commands for one rule."""
+
+    check: str
+    """Succeeds if the rule exists."""
+    add: str
+    delete: str
+
+
+def ports(manager_ports: Sequence[int], data_path_port: int) -> list[str]:
+    """Return `port/protocol` of all that other nodes connect to. Workers get the managers' ports too, so that they can
+    be promoted."""
+    tcp = (f"{port}/tcp" for port in (*manager_ports, data_path_port))
+    return [*tcp, f"{data_path_port}/udp", f"{data_path_port + 1}/udp"]
+
+
+def rules(firewall: str, sources: Sequence[IPv4Network], needed: Sequence[str]) -> Iterator[Rule]:
+    """Yield the rules that admit the sources. They are never for everyone, because VXLAN has no authentication."""
+    for source in sources if firewall else ():
+        name = str(source.network_address if source.num_addresses == 1 else source)
+        for port, _, protocol in (each.partition("/") for each in needed):
+            if firewall == "ufw":
+                rule = f"allow from {name} to any port {port} proto {protocol}"
+                yield Rule(f"ufw show added | grep -qF 'ufw {rule}'", f"ufw {rule}", f"ufw delete {rule}")
+                continue
+            rich = (
+                f'rule family="ipv4" source address="{name}" port port="{port}" protocol="{protocol}" accept'
+            )
+            for command in ("firewall-cmd", "firewall-cmd --permanent"):
+                verbs = ("query", "add", "remove")
+                yield Rule(*(f"{command} --{verb}-rich-rule={shlex.quote(rich)}" for verb in verbs))

@@ -1,0 +1,79 @@
+"""The command line options for servers that are set up over SSH."""
+
+from __future__ import annotations
+
+import functools
+import ipaddress
+import sys
+from collections.abc import Collection
+from typing import TYPE_CHECKING, cast
+
+import click
+from click.core import ParameterSource
+
+from cli.lazy import option_set
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from cli.ssh.address import Address
+
+
+def _networks(
+    ctx: click.Context, option: click.Parameter, values: tuple[str, ...]
+) -> list[ipaddress.IPv4Network]:
+    try:
+        return [ipaddress.IPv4Network(value) for value in values]
+    except ValueError as error:
+        raise click.BadParameter(f"{error}: write it as 10.0.0.0/24 or 10.0.0.7", ctx, option) from None
+
+
+ssh_options = option_set(
+    click.option(
+        "--open-firewall",
+        multiple=True,
+        metavar="NETWORK",
+        callback=_networks,
+        help="With ssh://: let this IPv4 address or network reach the cluster's ports in ufw or firewalld.",
+    ),
+    click.option(
+        "--sudo-password-stdin", is_flag=True, help="With ssh://: read sudo's password from standard input."
+    ),
+)
+
+
+def sudo_password(from_stdin: bool, address: Address) -> str:
+    """Return the password for sudo on a server. Raises Invalid if there is no way to ask for it."""
+    if from_stdin:
+        return _first_line()
+    if not sys.stdin.isatty():
+        raise Invalid(
+            f"sudo on {address} needs a password: run this on a terminal, or pass it with --sudo-password-stdin"
+        )
+    return click.prompt(f"sudo password for {address}", hide_input=True, err=True)
+
+
+@functools.cache
+def _first_line() -> str:
+    return sys.stdin.readline().rstrip("\r\n")
+
+
+def given_flags(*, without: Collection[str]) -> list[str]:
+    """Return the options that the user gave to the running command, to pass them to a command on a server. `without`
+    has the parameter names to leave out."""
+    ctx = click.get_current_context()
+    flags: list[str] = []
+    for option in ctx.command.params:
+        name = option.name or ""
+        if not isinstance(option, click.Option) or name in without:
+            continue
+        if ctx.get_parameter_source(name) is not ParameterSource.COMMANDLINE:
+            continue
+        flag, value = max(option.opts, key=len), ctx.params[name]
+        if option.is_flag:
+            flags.append(flag)
+            continue
+        for each in cast("tuple[object, ...]", value) if option.multiple else (value,):
+            flags.append(
+                f"{flag}={each:f}s" if isinstance(each, float) else f"{flag}={each}"
+            )  # floats are durations
+    return flags

@@ -1,0 +1,92 @@
+"""Packs what a server needs to get this machine's version of pyswarm.
+
+pyswarm itself is pure Python, so its wheel fits every server. Each dependency is packed from this machine's
+installation too if it fits; the server's pip downloads the others, in the same versions."""
+
+from __future__ import annotations
+
+import io
+import re
+import tarfile
+from collections.abc import Iterable, Mapping, Sequence
+from importlib import metadata
+from pathlib import Path
+
+from cli.machine import setup
+from cli.ssh.checks import Facts
+from cli.ssh.firewall import Rule
+from node_agent.self_update import packing
+from pyswarm.errors import Invalid
+
+
+class Wheels:
+    """This machine's pyswarm and its dependencies. Each wheel is packed once, into `scratch`."""
+
+    def __init__(self, scratch: Path) -> None:
+        self._scratch = scratch
+        self._packed: dict[str, Path] = {}
+
+    def files_for(self, facts: Facts) -> dict[str, bytes]:
+        """Return the wheels for a server, and `constraints.txt`. Raises Invalid if pyswarm cannot be packed."""
+        try:
+            if "pyswarm" not in self._packed:
+                self._packed["pyswarm"] = packing.own_wheel(self._scratch)
+        except packing.Unpackable as error:
+            raise Invalid(f"cannot send this machine's pyswarm to the server: {error}") from None
+        needed = _dependencies(packing.requirements())
+        wheels = [self._packed["pyswarm"]]
+        for name, found in needed.items():
+            if any(fits(tag, facts) for tag in packing.tags(found)) and (wheel := self._pack(name, found)):
+                wheels.append(wheel)
+        pins = "".join(f"{name}=={found.version}\n" for name, found in needed.items())
+        return {"constraints.txt": pins.encode(), **{wheel.name: wheel.read_bytes() for wheel in wheels}}
+
+    def _pack(self, name: str, found: metadata.Distribution) -> Path | None:
+        try:
+            if name not in self._packed:
+                self._packed[name] = packing.repack(found, self._scratch)
+        except (packing.Unpackable, FileNotFoundError):
+            return None  # not installed by pip, or not whole: the server downloads it
+        return self._packed[name]
+
+
+def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distribution]:
+    """Return the installed distributions that the requirements need, directly or not, without their extras."""
+    found: dict[str, metadata.Distribution] = {}
+    waiting = [*requirements]
+    while waiting:
+        requirement = waiting.pop()
+        name = re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement)[0]).lower()
+        if name in found or re.search(r";.*\bextra\b", requirement):
+            continue
+        for installed in list(metadata.distributions(name=name))[:1]:
+            found[name] = installed
+            waiting += installed.requires or ()
+    return found
+
+
+def fits(tag: str, facts: Facts) -> bool:
+    """Return whether a wheel with this tag is worth sending. The server's pip has the last word. Pure."""
+    _, abi, platform = tag.split("-")
+    if platform == "any":
+        return True
+    abis = ("none", "abi3", "cp{}{}".format(*facts.python) if facts.python else abi)
+    return platform.startswith("manylinux") and platform.endswith(f"_{facts.machine}") and abi in abis
+
+
+def archive(wheels: Mapping[str, bytes], rules: Sequence[Rule]) -> bytes:
+    """Return the tar archive that `provision` in `server.sh` reads."""
+    files = {
+        **wheels,
+        "install-deps.sh": setup.PROGRAM.read_bytes(),
+        "docker": Path(__file__).with_name("docker.sh").read_bytes(),
+        "firewall": "".join(f"{rule.check}\t{rule.add}\t{rule.delete}\n" for rule in rules).encode(),
+        "complete": b"",  # tar accepts an archive that is cut off between two files
+    }
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as tar:
+        for name, data in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size = len(data)
+            tar.addfile(entry, io.BytesIO(data))
+    return packed.getvalue()

@@ -1,0 +1,344 @@
+"""Turns servers into nodes over SSH: `pyswarm init ssh://...` and `pyswarm node add`.
+
+Every server is checked before any is changed. Each is then changed by one call of `provision` in `server.sh`, which
+skips what is already done and undoes its work if it fails."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+
+from cli import context_store, known_nodes
+from cli.app import App, warn
+from cli.ssh import checks, connection, firewall, payload
+from cli.ssh.address import Address, parse_list
+from cli.ssh.checks import Facts
+from cli.ssh.server import AskPassword, Server, log_in
+from pyswarm import __version__
+from pyswarm.api import InfoResponse, JoinTokensResponse
+from pyswarm.client import Client
+from pyswarm.docker import human
+from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.objects import Node
+
+MOST_AT_ONCE = 8
+"""Workers that are installed at the same time."""
+_STEP = "pyswarm-step "
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """What `init` and `node add` have in common."""
+
+    flags: Sequence[str]
+    """For `pyswarm init` or `pyswarm join` on the server."""
+    manager_ports: Sequence[int]
+    open_to: Sequence[ipaddress.IPv4Network]
+    """The networks to add firewall rules for."""
+    ask_password: AskPassword
+    state_dir: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    server: Server
+    facts: Facts
+    title: str
+    arguments: Sequence[str]
+    """Of the `pyswarm` command that ends the job."""
+    stdin: str = ""
+
+
+class _Progress:
+    """Prints one line per step on standard error, with the time since the start."""
+
+    def __init__(self) -> None:
+        self._began = time.monotonic()
+
+    def __call__(self, address: Address, text: str) -> None:
+        minutes, seconds = divmod(int(time.monotonic() - self._began), 60)
+        warn(f"[{minutes}:{seconds:02}] {address.host}: {text}")
+
+
+# ------------------------------------------------------------------------------ init
+
+
+def init(app: App, address: Address, request: Request, *, context: str, data_path_port: int) -> None:
+    """Create a cluster on the server unless it manages one already, and make a context for it the current one."""
+    context = context or re.sub(r"[^a-zA-Z0-9_.+-]", "-", address.host).strip("-_")
+    is_new_context = _check_context(context, address)
+    progress = _Progress()
+    server, facts = _examine(address, request, (), progress)
+    problems = [*checks.problems(facts, __version__, request.manager_ports)]
+    if facts.member is not None and facts.member.role != "manager":
+        problems.append(f"it is a {facts.member.role} of a cluster: run `pyswarm -H {address} leave` first")
+    _refuse([f"{address}: {problem}" for problem in problems])
+    job = _Job(server, facts, "", ["start"])
+    if facts.member is None:
+        job = _Job(
+            server, facts, "Creating the cluster", ["init", *_advertised(server, request), *request.flags]
+        )
+    elif "--force-new-cluster" in request.flags:
+        job = _Job(server, facts, "Recreating the cluster", ["init", *request.flags])
+    needed = firewall.ports(request.manager_ports, data_path_port)
+    _provision([job], request, needed, progress, at_once=1)
+    if is_new_context:
+        context_store.create(
+            context_store.Stored(context_store.Context(context, str(address)), b"", b"", b"")
+        )
+    context_store.use(context)
+    app.host, app.context = "", context
+    info, unlock_key = app.run(_summary)
+    if job.title:
+        click.echo(
+            f"Swarm initialized: {address.host} ({info.node_id}) is now a manager, at {info.node_addr}."
+        )
+    else:
+        click.echo(f"{address.host} ({info.node_id}) already manages a cluster.")
+    click.echo(f'The current context is now "{context}". To add a node: pyswarm node add ssh://USER@HOST')
+    _advise_on_firewalls([job], request, needed)
+    if unlock_key and "--autolock" in request.flags:
+        from cli.commands.trust import UNLOCK_HINT
+
+        click.echo(UNLOCK_HINT.format(key=unlock_key))
+
+
+async def _summary(client: Client) -> tuple[InfoResponse, str]:
+    return await client.info(), await client.unlock_key()
+
+
+def _check_context(name: str, address: Address) -> bool:
+    """Return whether the context must be created. Raises Conflict if the name belongs to another connection."""
+    context_store.directory(name)
+    if name not in context_store.names():
+        return True
+    host = "" if name == context_store.DEFAULT else context_store.load(name).host
+    if not host.startswith("ssh://") or address not in parse_list(host):
+        raise Conflict(
+            f"context {name!r} already exists for {host or 'this machine'}: choose another name with --context-name"
+        )
+    return False
+
+
+def _advertised(server: Server, request: Request) -> list[str]:
+    """Return the flag that advertises the address at which SSH reached the server, unless the user chose one. Cloud
+    servers often have several, and `init` would refuse to choose."""
+    if any(flag.startswith("--advertise-addr=") for flag in request.flags):
+        return []
+    try:
+        ip = ipaddress.IPv4Address(server.ip)
+    except ValueError:
+        return []
+    return [] if ip.is_loopback else [f"--advertise-addr={ip}"]
+
+
+# ------------------------------------------------------------------------------ node add
+
+
+@dataclass(frozen=True, slots=True)
+class _Cluster:
+    info: InfoResponse
+    tokens: JoinTokensResponse
+    nodes: Sequence[Node]
+
+    @property
+    def id(self) -> str:
+        return self.info.cluster.id if self.info.cluster is not None else ""
+
+    @property
+    def data_path_port(self) -> int:
+        return self.info.cluster.spec.data_path_port if self.info.cluster is not None else 4789
+
+    @property
+    def managers(self) -> Sequence[tuple[str, str]]:
+        """The join address and the API address of each manager that is up."""
+        found = (node.manager_status for node in self.nodes)
+        return [(each.addr, each.api) for each in found if each and each.reachability != "unreachable"]
+
+
+async def _describe(client: Client) -> _Cluster:
+    return _Cluster(await client.info(), await client.join_tokens(), await client.nodes())
+
+
+def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> None:
+    """Join the servers to the selected cluster. Those that are members already stay as they are."""
+    cluster, progress = app.run(_describe), _Progress()
+    if cluster.info.version != __version__:
+        warn(
+            f"warning: the cluster runs pyswarm {cluster.info.version}, and new nodes get this machine's {__version__}"
+        )
+    jobs: list[_Job] = []
+    problems: list[str] = []
+    targets = [address for pair in cluster.managers for address in pair]
+    token = cluster.tokens.manager if role == "manager" else cluster.tokens.worker
+    for address in dict.fromkeys(addresses):
+        server, facts = _examine(address, request, targets, progress)
+        found = [*checks.problems(facts, __version__, request.manager_ports if role == "manager" else ())]
+        if facts.member is None:
+            found += _path_problems(cluster, facts)
+            join = ["join", "--token", "-", *request.flags, *(first for first, _ in cluster.managers[:1])]
+            jobs.append(_Job(server, facts, f"Joining as a {role}", join, token))
+        elif any(node.id == facts.member.node_id for node in cluster.nodes):
+            jobs.append(_Job(server, facts, "", ["start"]))
+        else:
+            which = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"
+            found.append(f"it {which} cluster: run `pyswarm -H {address} leave` first")
+        problems += [f"{address}: {problem}" for problem in found]
+    _refuse(problems)
+    needed = firewall.ports(request.manager_ports, cluster.data_path_port)
+    _advise_on_firewalls(jobs, request, needed)
+
+    def added(job: _Job) -> None:
+        member = job.facts.member or _probe(job.server, request, ()).member
+        assert member is not None, "the job has succeeded"
+        logins[member.node_id] = str(job.server.address)
+        did = "joined the cluster" if job.title else "is already in the cluster"
+        click.echo(f"{job.server.address.host} ({member.node_id}) {did} as a {member.role}.")
+
+    logins: dict[str, str] = {}
+    try:
+        # Raft admits one new member at a time.
+        _provision(
+            jobs, request, needed, progress, at_once=1 if role == "manager" else MOST_AT_ONCE, done=added
+        )
+    finally:
+        _remember(app, logins)
+    app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}, cluster))
+
+
+def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
+    problems: list[str] = []
+    for address in (each for pair in cluster.managers for each in pair):
+        if address.startswith("127."):
+            return [
+                f"the manager advertises {address}, which no other machine can reach (see `init --advertise-addr`)"
+            ]
+        if address in facts.unreachable:
+            problems.append(
+                f"cannot reach the manager at {address} ({facts.unreachable[address]}): open the port in that "
+                "manager's firewall, for example with `pyswarm node add ssh://MANAGER --open-firewall NETWORK`"
+            )
+    return problems
+
+
+async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None:
+    """Warn if overlay traffic does not pass between the nodes. Only their agents can send it."""
+    from cli.machine import tunnels
+
+    if new:
+        answers = await tunnels.probe_paths(client, await client.nodes())
+        for finding in tunnels.path_findings(answers, cluster.data_path_port):
+            warn(f"warning: {finding.text}: {finding.remedy}")
+
+
+def _remember(app: App, logins: dict[str, str]) -> None:
+    """Store the nodes' logins in the context, which fails over to them while they are managers."""
+    if logins and not app.host and not app.is_local:
+        context = app.context or context_store.current()
+        known = known_nodes.load(context)
+        known_nodes.save(context, replace(known, logins={**known.logins, **logins}))
+
+
+# ------------------------------------------------------------------------------ both
+
+
+def _examine(
+    address: Address, request: Request, targets: Sequence[str], progress: _Progress
+) -> tuple[Server, Facts]:
+    progress(address, "Connecting")
+    server = log_in(address, request.ask_password)
+    facts = _probe(server, request, targets)
+    installed = f"pyswarm {facts.version}" if facts.program else "no pyswarm"
+    progress(address, f"Checked: {facts.system}, {facts.machine}, {installed}")
+    return server, facts
+
+
+def _probe(server: Server, request: Request, targets: Sequence[str]) -> Facts:
+    lines: list[str] = []
+    server.call("probe", *targets, state_dir=request.state_dir, show=lines.append)
+    return checks.parse(lines)
+
+
+def _refuse(problems: Sequence[str]) -> None:
+    if problems:
+        raise Invalid(
+            "nothing was changed, because these checks failed:" + "".join(f"\n  {each}" for each in problems)
+        )
+
+
+def _provision(
+    jobs: Sequence[_Job],
+    request: Request,
+    needed: Sequence[str],
+    progress: _Progress,
+    *,
+    at_once: int,
+    done: Callable[[_Job], None] = lambda job: None,
+) -> None:
+    """Run all jobs, and raise the errors of those that failed."""
+    with tempfile.TemporaryDirectory() as scratch:
+        wheels = payload.Wheels(Path(scratch))
+        files = [
+            wheels.files_for(job.facts) if checks.needs_program(job.facts, __version__) else {}
+            for job in jobs
+        ]
+
+    def perform(job: _Job, its_files: dict[str, bytes]) -> None:
+        address = job.server.address
+        archive = payload.archive(its_files, [*firewall.rules(job.facts.firewall, request.open_to, needed)])
+        if its_files:
+            progress(address, f"Sending pyswarm {__version__} ({human.binary_size(len(archive))})")
+
+        def show(line: str) -> None:
+            if _STEP in line:
+                progress(address, line.partition(_STEP)[2])
+
+        arguments = ("provision", job.server.login, job.title, *job.arguments)
+        try:
+            job.server.call(
+                *arguments, stdin=f"{job.stdin}\n".encode() + archive, state_dir=request.state_dir, show=show
+            )
+        except Unavailable as error:
+            raise Unavailable(
+                f"{error}.\nThe server finishes or undoes its changes by itself: run this command again"
+            ) from None
+        if job.server.sudo:
+            connection.log_in_again(address)  # a login gets its groups when it begins
+        done(job)
+
+    pool = ThreadPoolExecutor(at_once)
+    try:
+        errors = [
+            each.exception()
+            for each in [pool.submit(perform, *pair) for pair in zip(jobs, files, strict=True)]
+        ]
+    except KeyboardInterrupt:
+        warn("\nWaiting for the servers that have begun to finish or undo their changes")
+        raise
+    finally:
+        pool.shutdown(cancel_futures=True)
+    if failed := [error for error in errors if error is not None]:
+        raise BaseExceptionGroup("servers failed", failed)
+
+
+def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[str]) -> None:
+    """Say which ports must be open, unless rules for them are being added everywhere."""
+    if request.open_to and all(job.facts.firewall for job in jobs):
+        return
+    warn(f"Firewalls must let the nodes reach each other on {', '.join(needed)}.")
+    for job in jobs:
+        if job.facts.firewall and not request.open_to:
+            warn(
+                f"warning: {job.facts.firewall} is active on {job.server.address.host}. To add these rules, run this "
+                "command with --open-firewall and the nodes' network, such as 10.0.0.0/24"
+            )
+        elif request.open_to and not job.facts.firewall:
+            warn(f"{job.server.address.host} runs neither ufw nor firewalld, so no rules were added there.")

@@ -1,0 +1,52 @@
+"""Runs the commands that act on a machine itself, such as `leave`, on the server that `-H ssh://...` names."""
+
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Callable
+from typing import TYPE_CHECKING, ParamSpec, TypeVar
+
+import click
+
+from cli.app import current_app
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from cli.ssh.address import Address
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_AS_ROOT = (
+    'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; set -- "$(command -v pyswarm || echo pyswarm)" "$@"; '
+    '[ "$(id -u)" = 0 ] || set -- sudo "$@"; exec "$@"'
+)
+
+
+def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
+    """Make a command without arguments run on the server of `-H ssh://...`, as root. A context does not select a
+    machine, because it can fail over."""
+
+    @functools.wraps(command)
+    def callback(*args: P.args, **kwargs: P.kwargs) -> T:
+        host = current_app().host
+        if not host.startswith("ssh://"):
+            return command(*args, **kwargs)
+        from cli.ssh.address import parse_list
+        from cli.ssh.options import given_flags
+
+        ctx, addresses = click.get_current_context(), parse_list(host)
+        if len(addresses) > 1:
+            raise Invalid(f"{ctx.command_path} acts on one machine: give --host one address")
+        raise click.exceptions.Exit(_run(addresses[0], [ctx.command.name or "", *given_flags(without=())]))
+
+    return callback
+
+
+def _run(address: Address, arguments: list[str]) -> int:
+    """Run `pyswarm ARGUMENTS` with this terminal, on which sudo and the command can ask their questions."""
+    from cli.ssh import connection
+
+    terminal = sys.stdin.isatty() and sys.stdout.isatty()
+    return connection.attach(address, ["sh", "-c", _AS_ROOT, "sh", *arguments], terminal=terminal)

@@ -1,0 +1,105 @@
+"""Runs `server.sh` as root on a server: directly, or through sudo."""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO
+
+from cli.ssh import connection
+from cli.ssh.address import Address
+from pyswarm.errors import Fatal, PermissionDenied
+
+_SCRIPT = Path(__file__).with_name("server.sh")
+_LOAD = 'IFS= read -r -N "$1" script || exit; shift; eval "$script"; "$@"'
+"""Reads the script from standard input, and leaves the rest of the input to the function that it calls."""
+_WHO = (
+    'if [ "$(id -u)" = 0 ]; then way=root; elif ! command -v sudo > /dev/null; then way=none; '
+    "elif sudo -k -n true 2> /dev/null; then way=sudo; else way=password; fi; "
+    'echo; echo "$way $(id -un) $SSH_CONNECTION"'
+)
+_SUDO_WITH_PASSWORD = ("sudo", "-k", "-S", "-p", "")
+"""With -k, sudo reads the password even if it has a cached one, so the line never reaches the command."""
+
+AskPassword = Callable[[Address], str]
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    address: Address
+    login: str
+    """The user that `ssh` logs in as."""
+    ip: str
+    """The server's own address in this connection."""
+    sudo: tuple[str, ...] = ()
+    password: bytes = field(default=b"", repr=False)
+    """sudo's password with a newline, if it needs one. It travels on standard input."""
+
+    def call(
+        self, *arguments: str, stdin: bytes = b"", state_dir: str = "", show: Callable[[str], None]
+    ) -> None:
+        """Call a function of `server.sh`, and pass each line of its output to `show`. Raises Fatal with its error, and
+        Unavailable if the connection fails."""
+        script = _SCRIPT.read_bytes()
+        environment = ["env", f"PYSWARM_STATE_DIR={state_dir}"] if state_dir else []
+        command = [*self.sudo, *environment, "bash", "-c", _LOAD, "bash", str(len(script)), *arguments]
+        errors: list[bytes] = []
+        with connection.start(self.address, command, subprocess.PIPE, subprocess.PIPE) as process:
+            assert process.stdin is not None and process.stdout is not None and process.stderr is not None
+            pipes = (
+                threading.Thread(
+                    target=_feed, args=(process.stdin, self.password, script, stdin), daemon=True
+                ),
+                threading.Thread(target=errors.extend, args=(process.stderr,), daemon=True),
+            )
+            try:
+                for pipe in pipes:
+                    pipe.start()
+                for line in process.stdout:
+                    show(line.decode(errors="replace").rstrip("\n"))
+                process.wait()
+            finally:
+                process.terminate()
+                for pipe in pipes:
+                    pipe.join()
+        said = b"".join(errors).decode(errors="replace").strip()
+        if process.returncode == connection.SSH_FAILED:
+            raise connection.failure(self.address, said)
+        if process.returncode:
+            raise Fatal(
+                f"{self.address}: {said.removeprefix('Error: ') or f'exit code {process.returncode}'}"
+            )
+
+    def run(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+        """Run a command as root, and return its result."""
+        return connection.run(self.address, [*self.sudo, *command], self.password)
+
+
+def _feed(pipe: IO[bytes], *parts: bytes) -> None:
+    with contextlib.suppress(BrokenPipeError), pipe:  # the exit code tells why it stopped reading
+        pipe.writelines(parts)
+
+
+def log_in(address: Address, ask_password: AskPassword) -> Server:
+    """Connect, and find out how to become root. Raises PermissionDenied if there is no way, and Unavailable."""
+    found = connection.run(address, ["sh", "-c", _WHO])
+    words = (found.stdout.splitlines() or [""])[-1].split()
+    if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):
+        said = (found.stderr + found.stdout).strip()
+        raise PermissionDenied(f"{address} does not let this login run commands: {said}")
+    way, login, ip = words[0], words[1], "".join(words[4:5])
+    if way == "none":
+        raise PermissionDenied(f"{address}: {login} is not root, and sudo is not installed: log in as root")
+    if way != "password":
+        return Server(address, login, ip, ("sudo", "-n") if way == "sudo" else ())
+    server = Server(address, login, ip, _SUDO_WITH_PASSWORD, f"{ask_password(address)}\n".encode())
+    if (tried := server.run(["true"])).returncode:
+        said = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
+        raise PermissionDenied(
+            f"{address}: sudo refused {login} ({said}): check the password, and that this user may use sudo"
+        )
+    return server

@@ -1,0 +1,201 @@
+# Runs as root on a server, for `pyswarm init`, `node add` and `backup`. The client sends it with each session,
+# and calls `probe`, `provision` or `backup`. It needs only bash and what every Debian system has.
+set -u
+export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+umask 022
+cd /
+home=/opt/pyswarm
+state=${PYSWARM_STATE_DIR:-/var/lib/pyswarm}
+
+# Prints the path of the installed pyswarm, if there is a complete one.
+installed() {
+    [ ! -e $home/incomplete ] && { command -v pyswarm || command -v $home/bin/pyswarm; }
+}
+
+# Prints the active firewall, if it is one that pyswarm can configure.
+firewall() {
+    if ufw status 2> /dev/null | grep -q '^Status: active'; then
+        echo ufw
+    elif firewall-cmd --state > /dev/null 2>&1; then
+        echo firewalld
+    fi
+}
+
+# ------------------------------------------------------------------------------ probe
+
+fact() { printf 'pyswarm-fact %s %s\n' "$1" "$2"; }
+
+# probe [HOST:PORT...]: prints facts about this machine, and whether it reaches the addresses. Changes nothing.
+probe() {
+    local address place program error
+    # An earlier run may have lost its connection and still be at work.
+    [ ! -e /run/pyswarm-install.lock ] || flock /run/pyswarm-install.lock true
+    fact system "$(. /etc/os-release && echo "${ID:-} ${VERSION_ID:-}")"
+    fact apt "$(command -v apt-get)"
+    fact machine "$(uname -m)"
+    # Without Python, apt knows which version it would install.
+    fact python "$(/usr/bin/python3 -V 2> /dev/null || apt-cache policy python3 2> /dev/null | grep Candidate)"
+    for place in /opt "$state"; do
+        while [ ! -d "$place" ]; do place=$(dirname "$place"); done
+        fact free "$(df --output=avail -B1 "$place" | tail -n 1) $place"
+    done
+    fact listening "$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "0A" { printf "%s ", $2 }')"
+    fact firewall "$(firewall)"
+    if program=$(installed); then
+        fact program "$(readlink -f "$program")"
+        fact version "$("$program" --version 2> /dev/null)"
+    fi
+    [ ! -e $home ] || [ -e $home/pyvenv.cfg ] || [ -e $home/incomplete ] || fact occupied $home
+    [ ! -e "$state/node.json" ] || fact node "$(tr -d '\n' < "$state/node.json")"
+    for address in "$@"; do
+        error=$(timeout 5 bash -c ': <> "/dev/tcp/$1/$2"' bash "${address%:*}" "${address##*:}" 2>&1)
+        case $? in
+            0) ;;
+            124) fact unreachable "$address no answer" ;;
+            *) fact unreachable "$address ${error##*: }" ;;
+        esac
+    done
+}
+
+# ------------------------------------------------------------------------------ provision
+
+step() { (echo "pyswarm-step $*") 2> /dev/null || true; }
+
+# Runs a command with its output in the log, so that it continues when the connection is lost. Exits if it fails.
+must() {
+    "$@" > "$work/log" 2>&1 9>&- || {
+        tail -n 25 "$work/log" >&2
+        exit 1
+    }
+}
+
+# Registers a command that takes back a change. They run in reverse order.
+on_failure() { undo=("$(printf '%q ' "$@")" "${undo[@]}"); }
+
+finish() {
+    local code=$? command
+    # A machine that has become a node keeps its installation, whatever failed afterwards.
+    if [ $code != 0 ] && [ ${#undo[@]} != 0 ] && [ ! -e "$state/node.json" ]; then
+        step "Undoing the changes"
+        for command in "${undo[@]}"; do
+            eval "$command" > /dev/null 2>&1 9>&- || echo "could not undo a change: $command" >&2
+        done
+    fi
+    rm -rf "$work"
+}
+
+package_list() { dpkg-query -W -f '${db:Status-Status} ${binary:Package}\n' | awk '$1 != "not-installed" { print $2 }' | sort; }
+
+install_packages() {
+    local missing code added drop_in=/etc/systemd/system/etcd.service.d/pyswarm.conf
+    missing=$(bash "$work/install-deps.sh" --missing)
+    [ -n "$missing" ] || return 0
+    step "Installing packages: $missing"
+    [ -e "${drop_in%/*}" ] || on_failure rm -rf "${drop_in%/*}"
+    [ -e $drop_in ] || on_failure rm -f $drop_in
+    package_list > "$work/packages"
+    (must bash "$work/install-deps.sh")
+    code=$?
+    mapfile -t added < <(package_list | comm -13 "$work/packages" -)
+    [ ${#added[@]} = 0 ] || on_failure env DEBIAN_FRONTEND=noninteractive dpkg --purge "${added[@]}"
+    [ $code = 0 ] || exit 1
+}
+
+install_program() {
+    local wheel pip=("$home/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir)
+    step "Installing pyswarm in $home"
+    [ ! -e $home/incomplete ] || rm -rf $home
+    if [ -e $home ]; then
+        must mv $home "$work/former"
+        on_failure mv "$work/former" $home
+    fi
+    on_failure rm -rf $home
+    must install -D /dev/null $home/incomplete
+    must /usr/bin/python3 -m venv $home
+    # The wheel stays, because the instructions for adding a node by hand name it.
+    must mv "$work"/pyswarm-*.whl $home
+    wheel=$(echo $home/pyswarm-*.whl)
+    pip+=(--only-binary :all: --find-links "$work" --constraint "$work/constraints.txt")
+    if ! "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
+        step "Downloading the Python packages for this machine's Python and architecture"
+        must "${pip[@]}" --retries 2 "$wheel"
+    fi
+    link $home/bin/pyswarm /usr/local/bin/pyswarm
+    install_docker_stand_in
+    sync -f $home
+    rm $home/incomplete
+}
+
+link() {
+    [ ! -e "$2" ] && [ ! -L "$2" ] || return 0
+    must ln -s "$1" "$2"
+    on_failure rm "$2"
+}
+
+# `docker -H ssh://...` runs `docker system dial-stdio` here. The stand-in gives way to a Docker installed later.
+install_docker_stand_in() {
+    ! command -v docker > /dev/null || return 0
+    must install -m 755 "$work/docker" $home/bin/docker
+    link $home/bin/docker /usr/local/bin/docker
+}
+
+# Each line of the file `firewall` has three commands: one checks for a rule, one adds it, one deletes it.
+open_firewall() {
+    local check add delete said=""
+    while IFS=$'\t' read -r check add delete; do
+        sh -c "$check" < /dev/null > /dev/null 2>&1 && continue
+        [ -n "$said" ] || step "Adding firewall rules"
+        said=yes
+        must sh -c "$add" < /dev/null
+        on_failure sh -c "$delete"
+    done < "$work/firewall"
+}
+
+grant_access() {
+    getent group pyswarm > /dev/null || { must groupadd --system pyswarm && on_failure groupdel pyswarm; }
+    [ "$1" != root ] && [[ " $(id -nG "$1") " != *" pyswarm "* ]] || return 0
+    step "Adding $1 to the group pyswarm, whose members administer the cluster"
+    must gpasswd --add "$1" pyswarm
+    on_failure gpasswd --delete "$1" pyswarm
+}
+
+# provision LOGIN TITLE ARGUMENT...: installs what is missing, then runs `pyswarm ARGUMENT...`.
+# Standard input has one line for that command, then a tar archive of the files (see payload.py).
+# Nothing changes until all of it has arrived. From then on, this ends in a node or undoes its changes, with or without
+# the client.
+provision() {
+    local login=$1 title=$2 input program
+    shift 2
+    trap : HUP PIPE
+    exec 9> /run/pyswarm-install.lock
+    flock 9
+    undo=()
+    rm -rf /opt/.pyswarm-install.* # left by a power cut
+    work=$(mktemp -d /opt/.pyswarm-install.XXXXXX) || exit 1
+    trap finish EXIT
+    IFS= read -r input
+    must tar -x --no-same-owner -C "$work"
+    [ -e "$work/complete" ] || exit 1
+    install_packages
+    if compgen -G "$work/pyswarm-*.whl" > /dev/null; then install_program; fi
+    program=$(installed)
+    open_firewall
+    grant_access "$login"
+    [ -z "$title" ] || step "$title"
+    must "$program" "$@" < <(printf '%s\n' "$input")
+}
+
+# ------------------------------------------------------------------------------ backup
+
+# backup FLAG...: prints a backup of the cluster in base64. Standard input has the passphrase, or an empty line.
+backup() {
+    local passphrase
+    set -o pipefail
+    trap : HUP PIPE
+    IFS= read -r passphrase
+    work=$(mktemp -d /var/tmp/pyswarm-backup.XXXXXX) || exit 1
+    trap 'rm -rf "$work"' EXIT
+    [ -z "$passphrase" ] || set -- "$@" --passphrase-file /dev/stdin
+    must "$(installed)" backup "$work/backup" "$@" < <(printf '%s\n' "$passphrase")
+    base64 -w 65536 "$work/backup" | sed 's/^/pyswarm-data /'
+}

@@ -1,0 +1,178 @@
+"""Carries the control API over SSH, to the first of several managers that answers."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import subprocess
+import threading
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cli.ssh import connection, relay
+from cli.ssh.address import Address
+from pyswarm.client import Client
+from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.transport.sync_grpc import LocalStub
+
+if TYPE_CHECKING:
+    from pyswarm.transport.rpc import TLS
+
+API_PORT = "2378"
+TIMEOUT = 30.0
+_START_RELAY = (
+    "s=${1:-${PYSWARM_RUN_DIR:-/run/pyswarm}/pyswarm.sock}; d=${s%/*}; sudo=; PATH=/usr/bin:$PATH; "
+    'if [ -d "$d" ] && [ ! -x "$d" ] || { [ -S "$s" ] && [ ! -w "$s" ]; }; then sudo="sudo -n"; fi; '
+    'exec $sudo python3 -I -S -c "import sys; exec(sys.stdin.buffer.read($2))" "$s"'
+)
+"""Runs the relay that arrives on standard input; with sudo if the login has no access to the socket."""
+_CHUNK = 256 * 1024
+
+
+class Tunnel:
+    """Opens connections to a manager. `addresses` is the order in which they are tried, so the first is the one in
+    use."""
+
+    def __init__(
+        self,
+        addresses: Sequence[Address],
+        *,
+        tls: TLS | None = None,
+        verify: Callable[[Address, Tunnel], None] | None = None,
+    ) -> None:
+        """With `tls`, the connections go to the managers' API port, and the certificate decides the permissions.
+        `verify` may reject an address before its first use, by raising PyswarmError."""
+        self.addresses = list(addresses)
+        self._tls = tls
+        self._verify = verify
+        self._verified: set[Address] = set()
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self._listener: socket.socket | None = None
+        self._closed = False
+
+    def simple_client(self) -> Client:
+        """Return a client for simple calls without an event loop (see `sync_grpc`). It cannot use TLS."""
+        return Client(str(self.addresses[0]), stub=LocalStub(self.dial, TIMEOUT))
+
+    async def client(self) -> Client:
+        """Return a client, which is valid until `close`. Raises Unavailable."""
+        import asyncio
+
+        first = await asyncio.to_thread(self.dial)  # Ctrl-C must work while `ssh` waits
+        path = connection.socket_directory() / f"tunnel-{os.urandom(8).hex()}"
+        self._listener = socket.socket(socket.AF_UNIX)
+        self._listener.bind(str(path))
+        self._listener.listen()
+        threading.Thread(target=self._serve, args=(self._listener, first), daemon=True).start()
+        client = Client(f"unix:{path}", tls=self._tls)
+        client.target = str(self.addresses[0])
+        return client
+
+    def close(self) -> None:
+        self._closed = True
+        if self._listener is not None:
+            Path(self._listener.getsockname()).unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                self._listener.shutdown(socket.SHUT_RDWR)  # wakes the thread in accept()
+            self._listener.close()
+            self._listener = None
+        while self._processes:
+            _end(self._processes.pop())
+
+    def dial(self) -> socket.socket:
+        """Return a new connection to a manager. Raises Unavailable with the reason of each."""
+        errors: list[PyswarmError] = []
+        for address in tuple(self.addresses):
+            try:
+                if self._verify is not None and address not in self._verified:
+                    self._verify(address, Tunnel([address]))
+                    self._verified.add(address)
+                opened = self._open(address)
+            except PyswarmError as error:
+                if self._closed:
+                    raise
+                errors.append(error)
+                continue
+            self.addresses.sort(key=address.__ne__)
+            return opened
+        if len(errors) == 1:
+            raise errors[0]
+        raise Unavailable("\n".join(["none of the managers can be reached:", *map(str, errors)]))
+
+    def _open(self, address: Address) -> socket.socket:
+        source = Path(relay.__file__).read_bytes()
+        target = address.path if self._tls is None else address.path.lstrip("/") or API_PORT
+        command = ["sh", "-c", _START_RELAY, "sh", target, str(len(source))]
+        ours, theirs = socket.socketpair()
+        try:
+            with theirs:
+                ours.sendall(source)
+                process = connection.start(address, command, theirs.fileno(), theirs.fileno())
+            self._processes.append(process)
+            answer = _greeting(ours)
+            if self._closed:
+                raise Unavailable("the connection was closed")
+            if answer != relay.READY:
+                raise _refusal(address, answer, process)
+        except BaseException:
+            ours.close()
+            raise
+        return ours
+
+    def _serve(self, listener: socket.socket, first: socket.socket) -> None:
+        """Connect gRPC to a manager whenever it asks. It keeps one connection, and asks again when that is lost."""
+        ready = [first]
+        with first, contextlib.suppress(OSError):
+            while True:
+                with listener.accept()[0] as near, contextlib.suppress(PyswarmError):
+                    with ready.pop() if ready else self.dial() as far:
+                        sending = threading.Thread(target=_copy, args=(near, far), daemon=True)
+                        sending.start()
+                        _copy(far, near)
+                        sending.join()
+
+
+def _greeting(opened: socket.socket) -> bytes:
+    """Return the relay's answer, or b"" if the session ended without one. Nothing after it is consumed."""
+    line = b""
+    with contextlib.suppress(ConnectionResetError):
+        while byte := opened.recv(1):
+            if byte != b"\n":
+                line += byte
+            elif relay.GREETING in line:
+                return line.partition(relay.GREETING)[2]
+            else:
+                line = b""
+    return b""
+
+
+def _refusal(address: Address, answer: bytes, process: subprocess.Popen[bytes]) -> Unavailable:
+    errors = process.communicate()[1].decode(errors="replace")
+    if process.returncode == connection.SSH_FAILED:
+        return connection.failure(address, errors)
+    if answer:
+        return Unavailable(
+            f"no pyswarm manager is running on {address} ({answer.decode(errors='replace')}): select a manager, run "
+            f"`pyswarm -H {address} start`, or create a cluster with `pyswarm init {address}`"
+        )
+    return Unavailable(
+        f"{address} has no access to a pyswarm manager ({errors.strip() or f'exit code {process.returncode}'}): the "
+        "login must be root, be in the group pyswarm (`usermod -aG pyswarm USER`), or have sudo without a password"
+    )
+
+
+def _copy(source: socket.socket, sink: socket.socket) -> None:
+    """Copy until one end closes, then close both, which also ends the other direction."""
+    with contextlib.suppress(OSError):
+        while data := source.recv(_CHUNK):
+            sink.sendall(data)
+    for each in (source, sink):
+        with contextlib.suppress(OSError):
+            each.shutdown(socket.SHUT_RDWR)
+
+
+def _end(process: subprocess.Popen[bytes]) -> None:
+    with process:
+        process.terminate()

@@ -1,0 +1,185 @@
+"""A laptop and servers without pyswarm, on a network of their own.
+
+Each server boots systemd on an overlay of this machine's root, so an installation changes nothing here. The laptop runs
+the command line as `nobody`, and its firewall lets it reach only the ports in `OPEN_PORTS`."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import subprocess
+import sysconfig
+import tempfile
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.e2e.cluster import until
+from tests.e2e.systemd_machine import SystemdMachine
+
+PASSWORD = "correct horse $battery"
+"""Of the user `ann`, who may use sudo on every server."""
+OPEN_PORTS = "22, 8080"
+NOBODY = 65534
+_CHECKOUT = Path(__file__).parents[2]
+_SERVER = r"""
+set -e
+name=$1 address=$2 host_key=$3 user_key=$4 password=$5
+hostname "$name"
+echo "127.0.0.1 localhost $name" > /etc/hosts
+ip addr add "$address/24" dev eth0
+ip link set eth0 up
+rm -rf /opt/pyswarm /etc/pip.conf /etc/xdg/pip /run/nologin /usr/local/bin/pyswarm /usr/bin/pyswarm
+rm -f /usr/local/bin/docker* /usr/bin/docker*
+echo 'echo Welcome' > /root/.bashrc
+useradd --create-home --shell /bin/sh --groups sudo ann
+echo "ann:$password" | chpasswd
+mkdir -p /run/sshd
+echo "$host_key" | install -m 600 /dev/stdin /etc/ssh/test_key
+echo "$user_key" > /etc/ssh/test_authorized
+printf '%s\n' 'HostKey /etc/ssh/test_key' 'AuthorizedKeysFile /etc/ssh/test_authorized' 'DisableForwarding yes' \
+    'PasswordAuthentication no' 'StrictModes no' > /etc/ssh/test_config
+/usr/sbin/sshd -f /etc/ssh/test_config
+"""
+
+
+def _call(*command: str | Path) -> None:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"{command}: {done.stderr}"
+
+
+def address_of(number: int) -> str:
+    return f"198.19.0.{number}"
+
+
+class Site:
+    """The servers are `server1`, `server2`, ... in the laptop's SSH configuration, which knows their host key."""
+
+    def __init__(self) -> None:
+        assert shutil.which("sudo"), "sudo is not installed: apt-get install sudo"
+        self.directory = Path(tempfile.mkdtemp(prefix="psssh-", dir="/var/tmp"))
+        self.directory.chmod(0o755)
+        self.home = self.directory / "home"
+        self.servers: list[SystemdMachine] = []
+        self._laptop = subprocess.Popen(["unshare", "--net", "--mount", "cat"], stdin=subprocess.PIPE)
+
+    def start(self, servers: int) -> None:
+        until(lambda: Path(f"/proc/{self._laptop.pid}/comm").read_text() == "cat\n", "the laptop exists")
+        self._set_up_laptop(servers)
+        self.servers += [SystemdMachine(self.directory / f"server{n + 1}") for n in range(servers)]
+        for server in self.servers:
+            server.boot()
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self._set_up_server, range(1, servers + 1)))
+
+    def close(self) -> None:
+        self.cut_connections()
+        for server in self.servers:
+            server.close()
+        self._laptop.communicate()
+        shutil.rmtree(self.directory)
+
+    def _enter(self) -> list[str]:
+        return ["nsenter", f"--target={self._laptop.pid}", "--net", "--mount"]
+
+    def _set_up_laptop(self, servers: int) -> None:
+        self.home.mkdir()
+        for key in ("host", "home/key"):
+            _call("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / key)
+        numbers = range(1, servers + 1)
+        host_key = (self.directory / "host.pub").read_text()
+        (self.home / "known_hosts").write_text("".join(f"{address_of(n)} {host_key}" for n in numbers))
+        (self.home / "config").write_text(
+            "".join(f"Host server{n}\n HostName {address_of(n)}\n" for n in numbers)
+            + f"Host stranger\n HostName {address_of(1)}\n HostKeyAlias stranger\n"
+            + f"Host *\n IdentityFile {self.home}/key\n UserKnownHostsFile {self.home}/known_hosts\n"
+        )
+        _call("chown", "-R", str(NOBODY), self.home)
+        # `nobody` may have no access to the directories above the checkout and the environment.
+        for name, source in (("src", _CHECKOUT), ("lib", sysconfig.get_path("purelib"))):
+            (self.directory / name).mkdir()
+            _call(*self._enter(), "mount", "--bind", "-o", "ro", source, self.directory / name)
+        firewall = (
+            "table ip laptop { chain out { type filter hook output priority 0; "
+            f'oifname "lan" tcp dport != {{ {OPEN_PORTS} }} drop; }}; }}'
+        )
+        for command in (
+            "ip link set lo up",
+            "ip link add lan up type bridge",
+            f"ip addr add {address_of(254)}/24 dev lan",
+            f"nft {shlex.quote(firewall)}",
+        ):
+            _call(*self._enter(), *shlex.split(command))
+
+    def _set_up_server(self, number: int) -> None:
+        server = self.servers[number - 1]
+        link = f"ip link add port{number} master lan up type veth peer name eth0 netns {server.pid}"
+        _call(*self._enter(), *link.split())
+        keys = ((self.directory / name).read_text() for name in ("host", "home/key.pub"))
+        server.run("bash", "-c", _SERVER, "bash", f"server{number}", address_of(number), *keys, PASSWORD)
+
+    # ------------------------------------------------------------------------------ the laptop
+
+    def popen(self, *command: str | Path) -> subprocess.Popen[str]:
+        """Start a program on the laptop. `pyswarm` stands for the checkout's command line."""
+        environment = (
+            *(f"HOME={self.home}", f"XDG_RUNTIME_DIR={self.home}", f"PATH={self.home}:/usr/bin:/bin"),
+            f"PYSWARM_SSH=ssh -F {self.home}/config",
+            f"PYTHONPATH={self.directory}/src:{self.directory}/lib",
+            f"PYTHONPYCACHEPREFIX={self.home}/bytecode",
+        )
+        if command[0] == "pyswarm":
+            command = ("/usr/bin/python3", "-S", "-m", "cli.main", *command[1:])
+        user = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
+        return subprocess.Popen(
+            [*self._enter(), *user, "env", "-i", "-C", self.home, *environment, *command],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            start_new_session=True,  # no terminal on which ssh could ask
+        )
+
+    def run(self, *command: str | Path, input: str = "", code: int | None = 0) -> str:
+        """Return a program's standard output and error, once it has exited with `code` (None for any)."""
+        with self.popen(*command) as process:
+            try:
+                output, errors = process.communicate(input, timeout=600)
+            finally:
+                process.kill()
+        assert code in (None, process.returncode), f"{command}: {process.returncode}\n{errors}{output}"
+        return output + errors
+
+    def pyswarm(self, line: str, *, input: str = "", code: int | None = 0) -> str:
+        return self.run("pyswarm", *shlex.split(line), input=input, code=code)
+
+    def cut_at(self, step: str, line: str) -> str:
+        """Run `pyswarm LINE`, and close its SSH connections when it announces the step. Returns its later errors."""
+        with self.popen("pyswarm", *shlex.split(line)) as process:
+            assert process.stdin is not None and process.stderr is not None
+            process.stdin.write(f"{PASSWORD}\n")
+            process.stdin.close()
+            seen = ""
+            while step not in seen:
+                seen += (said := process.stderr.readline())
+                assert said, f"it never came to {step!r}:\n{seen}"
+            self.cut_connections()
+            return process.stderr.read()
+
+    def cut_connections(self) -> None:
+        for socket in self.home.glob("pyswarm-ssh-*/" + "?" * 40):
+            subprocess.run(
+                ["ssh", "-F", "none", "-S", socket, "-O", "exit", "-"], capture_output=True, check=False
+            )
+
+    def get(self, url: str) -> str:
+        return self.run("curl", "--silent", "--max-time", "3", url, code=None).strip()
+
+
+def traces(server: SystemdMachine) -> Sequence[str]:
+    """Return all that an installation changes on a server."""
+    script = (
+        "ls -A /opt /usr/local/bin /etc/systemd/system /var/lib/pyswarm; id ann; getent group pyswarm; "
+        "dpkg-query -W -f '${db:Status-Status} ${Package}\n'"
+    )
+    return server.run("sh", "-c", script).splitlines()

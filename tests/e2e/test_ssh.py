@@ -1,0 +1,79 @@
+"""From a laptop without root to a page that two servers serve, with nothing but SSH."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+
+import pytest
+
+from pyswarm import __version__
+from tests.compose.differ import oracle
+from tests.e2e.cluster import busybox_context, until
+from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(900)]
+
+ADD = "node add ssh://ann@server2 --sudo-password-stdin"
+STACK = """\
+services:
+  web:
+    build: .
+    init: true
+    command: sh -c "echo $$NODE | tee /www/index.html; exec httpd -f -p 80 -h /www"
+    environment: {NODE: "{{.Node.Hostname}}"}
+    ports: ["8080:80"]
+    deploy: {mode: global}
+"""
+
+
+@pytest.fixture
+def site() -> Iterator[Site]:
+    made = Site()
+    try:
+        made.start(servers=2)
+        yield made
+    finally:
+        made.close()
+
+
+def test_three_commands_lead_from_an_ssh_key_to_a_served_page(site: Site) -> None:
+    first, second = site.servers
+    before = traces(second)
+    assert "Host key verification failed" in site.pyswarm("init ssh://root@stranger", code=1)
+
+    cut = site.cut_at("Installing pyswarm", "init ssh://root@server1")
+    assert "run this command again" in cut
+    assert "already manages a cluster" in site.pyswarm("init ssh://root@server1")
+    assert first.run("/usr/local/bin/pyswarm", "--version").split()[-1] == __version__
+    assert site.pyswarm("context show") == "server1\n"
+
+    assert "sudo refused ann" in site.pyswarm(ADD, input="wrong\n", code=1)
+    assert traces(second) == before
+    added = site.pyswarm(ADD, input=f"{PASSWORD}\n")
+    assert "joined the cluster as a worker" in added
+    assert "pyswarm" in second.run("id", "-nG", "ann").split()
+
+    context = busybox_context(site.directory)
+    (context / "compose.yml").write_text(STACK)
+    site.pyswarm(f"stack deploy -c {context}/compose.yml shop")
+    for name in ("server1", "server2"):
+        until(lambda name=name: site.get(f"http://{address_of(2)}:8080") == name, f"{name} serves the page")
+
+    task = site.pyswarm("service ps -q shop_web").split()[0]
+    assert site.pyswarm(f"exec -i {task} tr a-z A-Z", input="through ssh") == "THROUGH SSH"
+    with site.popen("pyswarm", "logs", "-f", "shop_web") as following:
+        try:
+            assert following.stdout is not None and "server" in following.stdout.readline()
+        finally:
+            following.kill()
+
+    # Docker's client runs `ssh` from the PATH, and `docker` on the server.
+    (site.home / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -F {site.home}/config "$@"\n')
+    (site.home / "ssh").chmod(0o755)
+    shutil.copy(oracle("docker"), site.home / "docker")
+    (site.home / "docker").chmod(0o755)
+    first.run("rm", "/root/.bashrc")  # its greeting would break Docker's protocol
+    listed = site.run("docker", "-H", "ssh://root@server1", "node", "ls", "--format", "{{.Hostname}}")
+    assert sorted(listed.split()) == ["server1", "server2"]
+    assert first.run("readlink", "/var/run/docker.sock") == "/run/pyswarm/docker.sock\n"

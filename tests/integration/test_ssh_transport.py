@@ -1,0 +1,178 @@
+"""Commands over real sshd servers on loopback, each in front of a manager of `tests/unit/cli_manager.py`."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pyswarm.objects import Cluster, ManagerStatus, Node, NodeDescription
+from pyswarm.specs import NodeSpec
+from tests.e2e.cluster import until
+from tests.unit.cli_manager import CliManager
+
+pytestmark = pytest.mark.root
+
+
+def manager_node(number: int) -> Node:
+    return Node(
+        id=str(number) * 25,
+        role="manager",
+        spec=NodeSpec(role="manager"),
+        description=NodeDescription(hostname=f"m{number}"),
+        manager_status=ManagerStatus(api=f"127.0.0.{number}:2378"),
+    )
+
+
+NODES = (manager_node(1), manager_node(2))
+
+
+class Servers:
+    """Server N listens on 127.0.0.N. All have the same port, as real ones do."""
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self.directory, self._stack = directory, stack
+        self._running: dict[int, ExitStack] = {}
+        self._reserved = stack.enter_context(socket.socket())
+        self._reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self._reserved.bind(("127.0.0.1", 0))
+        self.port = self._reserved.getsockname()[1]
+        for name in ("host", "user"):
+            subprocess.run(
+                ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / name], check=True
+            )
+        (directory / "known_hosts").write_text(f"server {(directory / 'host.pub').read_text()}")
+        (directory / "config").write_text(
+            f"IdentityFile {directory}/user\nUserKnownHostsFile {directory}/known_hosts\nHostKeyAlias server\n"
+            "BatchMode yes\nRemoteCommand tmux\nRequestTTY force\n"
+        )
+        stack.callback(self.disconnect)
+
+    def url(self, number: int) -> str:
+        return f"ssh://root@127.0.0.{number}:{self.port}"
+
+    def start(self, number: int, *, cluster: str = "ours", nodes: Sequence[Node] = NODES) -> CliManager:
+        run = self.directory / f"run{number}"
+        run.mkdir(exist_ok=True)
+        stack = self._running[number] = self._stack.enter_context(ExitStack())
+        objects = (Cluster(id=cluster), *nodes)
+        manager = stack.enter_context(CliManager(run, node_id=str(number) * 25, objects=objects))
+        (run / "config").write_text(
+            f"ListenAddress 127.0.0.{number}:{self.port}\nHostKey {self.directory}/host\nStrictModes no\nPidFile none\n"
+            f"AuthorizedKeysFile {self.directory}/user.pub\nDisableForwarding yes\n"
+            f'SetEnv PYSWARM_RUN_DIR={run} HOME={run}\nForceCommand echo Welcome; eval "$SSH_ORIGINAL_COMMAND"\n'
+        )
+        Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
+        log = run / "log"
+        log.write_text("")
+        sshd = stack.enter_context(
+            subprocess.Popen(["/usr/sbin/sshd", "-D", "-E", log, "-f", run / "config"])
+        )
+        stack.callback(sshd.terminate)
+        until(lambda: "Server listening" in log.read_text(), "sshd listens")
+        return manager
+
+    def stop(self, number: int) -> None:
+        self._running.pop(number).close()
+
+    def logins(self, number: int) -> int:
+        return (self.directory / f"run{number}/log").read_text().count("Accepted publickey")
+
+    def disconnect(self) -> None:
+        for path in self.directory.glob("pyswarm-ssh-*/" + "?" * 40):
+            subprocess.run(
+                ["ssh", "-F", "none", "-S", path, "-O", "exit", "-"], capture_output=True, check=False
+            )
+
+    def pyswarm(self, *arguments: str, code: int = 0) -> subprocess.CompletedProcess[str]:
+        environment = {
+            **os.environ,
+            "XDG_RUNTIME_DIR": str(self.directory),
+            "PYSWARM_CONFIG": str(self.directory / "home"),
+            "PYSWARM_RUN_DIR": str(self.directory / "none"),
+            "PYSWARM_STATE_DIR": str(self.directory / "none"),
+            "PYSWARM_SSH": f"ssh -F {self.directory}/config",
+        }
+        done = subprocess.run(
+            [sys.executable, "-m", "cli.main", *arguments],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            env=environment,
+            check=False,
+        )
+        assert done.returncode == code, done.stderr
+        return done
+
+    def use_context(self) -> None:
+        self.pyswarm("context", "create", "prod", "--host", self.url(1))
+        self.pyswarm("context", "use", "prod")
+
+    def answering(self) -> str:
+        """Return the name of the manager that answers."""
+        return self.pyswarm("node", "inspect", "self", "-f", "{{.Description.Hostname}}").stdout.strip()
+
+
+@pytest.fixture
+def servers() -> Iterator[Servers]:
+    with ExitStack() as stack:
+        directory = Path(tempfile.mkdtemp(dir="/tmp"))  # short, for the sockets in it
+        stack.callback(shutil.rmtree, directory)
+        yield Servers(directory, stack)
+
+
+def test_commands_share_one_connection_and_leave_no_socket(servers: Servers) -> None:
+    servers.start(1)
+    servers.pyswarm("-H", servers.url(1), "service", "create", "-d", "--name", "web", "nginx")
+    assert "web" in servers.pyswarm("-H", servers.url(1), "service", "ls").stdout
+    missing = servers.pyswarm("-H", servers.url(1), "service", "inspect", "other", "web", code=1)
+    assert json.loads(missing.stdout)[0]["Spec"]["Name"] == "web", "a call after a failed one"
+    assert servers.logins(1) == 1
+    assert not list(servers.directory.glob("pyswarm-ssh-*/tunnel-*"))
+
+
+def test_a_context_learns_of_a_manager_and_fails_over_to_it(servers: Servers) -> None:
+    first = servers.start(1, nodes=(NODES[0], replace(NODES[1], role="worker", spec=NodeSpec())))
+    servers.start(2)
+    servers.use_context()
+    assert servers.answering() == "m1"
+    first.note(NODES[1], role="manager", spec=NODES[1].spec)
+    assert servers.answering() == "m1"
+    servers.stop(1)
+    assert f"{servers.url(1)} is unavailable; used {servers.url(2)}" in servers.pyswarm("info").stderr
+    servers.start(1)
+    assert servers.answering() == "m2", "it stays with the one that answered last"
+    servers.stop(1)
+    servers.stop(2)
+    errors = servers.pyswarm("node", "ls", code=1).stderr
+    assert all(f"no pyswarm manager is running on {servers.url(number)}" in errors for number in (1, 2))
+
+
+def test_a_context_does_not_fail_over_to_another_cluster(servers: Servers) -> None:
+    servers.start(1)
+    stranger = servers.start(2, cluster="theirs")
+    servers.use_context()
+    assert servers.answering() == "m1"
+    servers.stop(1)
+    refused = servers.pyswarm("service", "create", "-d", "--name", "web", "nginx", code=1)
+    assert f"{servers.url(2)} belongs to another cluster" in refused.stderr
+    assert not stranger.objects(lambda view: list(view.services()))
+
+
+def test_an_unknown_host_key_is_not_accepted(servers: Servers) -> None:
+    servers.start(1)
+    (servers.directory / "known_hosts").write_text("")
+    refused = servers.pyswarm("-H", servers.url(1), "node", "ls", code=1)
+    assert "Host key verification failed" in refused.stderr
+    assert f"`ssh -l root -p {servers.port} 127.0.0.1`" in refused.stderr
+    assert servers.logins(1) == 0

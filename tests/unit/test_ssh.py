@@ -1,0 +1,226 @@
+"""The decisions behind ssh:// addresses, and the client's independence from Linux."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import zipfile
+from dataclasses import replace
+from ipaddress import IPv4Network
+from pathlib import Path
+
+import pytest
+
+from cli import endpoint
+from cli.known_nodes import KnownNodes
+from cli.ssh import address, checks, connection, firewall, payload
+from cli.ssh.address import Address
+from cli.ssh.checks import Facts, Membership
+from manager.engine_sockets import link_default_socket, unlink_default_socket
+from node_agent.self_update import packing
+from pyswarm import __version__
+from pyswarm.errors import Invalid
+from tests.unit.cli_manager import CliManager
+
+
+@pytest.mark.parametrize(
+    ("url", "arguments"),
+    [
+        ("ssh://server1", ["server1"]),
+        ("ssh://ann@example.com@a.example:2222", ["-l", "ann@example.com", "-p", "2222", "a.example"]),
+        ("ssh://root@[2001:db8::1]/run/x/pyswarm.sock", ["-l", "root", "2001:db8::1"]),
+    ],
+)
+def test_an_address_becomes_the_arguments_of_ssh(url: str, arguments: list[str]) -> None:
+    assert address.parse(url).arguments == arguments
+    assert str(address.parse(url)) == url
+
+
+@pytest.mark.parametrize(
+    "url",
+    ["server1", "ssh://", "ssh://-v", "ssh://-l@a", "ssh://a b", "ssh://a:0", "ssh://a:65536", "ssh://a/$x"],
+)
+def test_a_bad_address_is_refused(url: str) -> None:
+    with pytest.raises(Invalid, match="invalid SSH address"):
+        address.parse(url)
+
+
+def test_a_password_in_an_address_is_refused_and_not_repeated() -> None:
+    with pytest.raises(Invalid, match="cannot hold a password") as raised:
+        address.parse("ssh://ann:hunter2@server1")
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_socket_directory_that_others_can_use_is_refused(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
+    monkeypatch.setattr(connection, "_LONGEST_DIRECTORY", 1000)
+    connection.socket_directory().chmod(0o777)
+    with pytest.raises(Invalid, match="not a private directory"):
+        connection.socket_directory()
+
+
+def test_the_manager_that_answered_last_is_tried_first() -> None:
+    known = KnownNodes(managers=("ssh://c", "ssh://a", "ssh://d"), preferred="ssh://c")
+    assert endpoint.ssh_candidates("ssh://a,b", known) == [Address(host) for host in "cabd"]
+
+
+@pytest.mark.parametrize(
+    ("addresses", "target"),
+    [
+        (["manager.invalid:2378"], "dns:///manager.invalid:2378"),
+        (["10.0.0.1:2378", "10.0.0.2:1", "10.0.0.1:2378"], "ipv4:10.0.0.1:2378,10.0.0.2:1"),
+        (["[::1]:2378", "10.0.0.2:2378"], "ipv6:[::1]:2378,[::ffff:10.0.0.2]:2378"),
+    ],
+)
+def test_grpc_gets_all_addresses_in_one_target(addresses: list[str], target: str) -> None:
+    assert endpoint.grpc_target(addresses) == target
+
+
+def test_a_name_beside_learned_addresses_is_resolved() -> None:
+    target = endpoint.grpc_target(["localhost:2378", "10.0.0.2:2378"])
+    assert "127.0.0.1" in target and "10.0.0.2" in target
+
+
+PROBED = """\
+Welcome!
+pyswarm-fact system debian 13
+pyswarm-fact apt /usr/bin/apt-get
+pyswarm-fact machine aarch64
+pyswarm-fact python   Candidate: 3.13.5-1
+pyswarm-fact free  9000000000 /opt
+pyswarm-fact listening 00000000:0016 00000000000000000000000000000000:0050
+pyswarm-fact firewall
+pyswarm-fact unreachable 10.0.0.1:2377 Connection refused
+"""
+FRESH = checks.parse(PROBED.splitlines())
+
+
+def test_facts_are_read_from_the_probe() -> None:
+    assert (FRESH.system, FRESH.python, FRESH.listening) == ("debian 13", (3, 13), {22, 80})
+    assert FRESH.unreachable == {"10.0.0.1:2377": "Connection refused"}
+    assert not list(checks.problems(FRESH, "1.0", [2377]))
+
+
+@pytest.mark.parametrize(
+    ("facts", "problem"),
+    [
+        (replace(FRESH, has_apt=False), "has no apt"),
+        (replace(FRESH, python=(3, 10)), "has Python 3.10"),
+        (replace(FRESH, free={"/opt": 10**8}), "/opt has 95.37MiB free"),
+        (replace(FRESH, listening=frozenset({2377})), "listens on port 2377"),
+        (replace(FRESH, occupied=True), "is not an installation"),
+        (replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", version="0.2.0"), "it has pyswarm 0.2.0"),
+    ],
+)
+def test_each_check_names_its_problem(facts: Facts, problem: str) -> None:
+    (found,) = checks.problems(facts, "1.0", [2377])
+    assert problem in found
+
+
+def test_a_node_keeps_its_version_and_its_ports() -> None:
+    installed = replace(FRESH, program="/opt/pyswarm/bin/pyswarm", version="0.2.0")
+    assert checks.needs_program(installed, "1.0") and not checks.needs_program(installed, "0.2.0")
+    node = replace(installed, member=Membership("c", "n", "manager"), listening=frozenset({2377}))
+    assert not checks.needs_program(node, "1.0")
+    assert not list(checks.problems(node, "1.0", [2377]))
+
+
+def test_firewall_rules_admit_only_the_given_sources() -> None:
+    sources = [IPv4Network("10.0.0.7")]
+    assert [rule.add for rule in firewall.rules("ufw", sources, firewall.ports([2377], 4789))] == [
+        f"ufw allow from 10.0.0.7 to any port {port} proto {protocol}"
+        for port, protocol in ((2377, "tcp"), (4789, "tcp"), (4789, "udp"), (4790, "udp"))
+    ]
+    now, permanent = firewall.rules("firewalld", sources, ["2377/tcp"])
+    assert 'source address="10.0.0.7"' in now.add and "--permanent" in permanent.add
+    assert not list(firewall.rules("", sources, ["2377/tcp"]))
+
+
+@pytest.mark.parametrize(
+    ("tag", "sent"),
+    [
+        ("py3-none-any", True),
+        ("cp313-cp313-manylinux_2_17_aarch64", True),
+        ("cp311-abi3-manylinux2014_aarch64", True),
+        ("cp311-cp311-manylinux_2_17_aarch64", False),
+        ("cp313-cp313-manylinux_2_17_x86_64", False),
+        ("cp313-cp313-macosx_11_0_arm64", False),
+        ("cp313-cp313-linux_aarch64", False),
+    ],
+)
+def test_only_wheels_that_fit_the_server_are_sent(tag: str, sent: bool) -> None:
+    assert payload.fits(tag, FRESH) == sent
+
+
+def test_another_architecture_gets_pyswarm_and_the_versions_to_download(tmp_path: Path) -> None:
+    files = payload.Wheels(tmp_path).files_for(replace(FRESH, machine="riscv64"))
+    assert all(name.endswith("-none-any.whl") for name in files.keys() - {"constraints.txt"})
+    pinned = {line.partition("==")[0] for line in files["constraints.txt"].decode().splitlines()}
+    assert {"grpcio", "pydantic-core"} <= pinned and "pytest" not in pinned
+    with zipfile.ZipFile(tmp_path / f"pyswarm-{__version__}-py3-none-any.whl") as wheel:
+        assert wheel.getinfo("cli/machine/install-deps.sh").external_attr >> 16 & 0o100
+        assert not any(name.startswith("tests/") for name in wheel.namelist())
+        described = wheel.read(f"pyswarm-{__version__}.dist-info/METADATA").decode()
+    assert all(f"Requires-Dist: {each}\n" in described for each in packing.requirements())
+
+
+def test_dockers_default_socket_is_linked_only_if_it_is_free(tmp_path: Path) -> None:
+    default, own = tmp_path / "docker.sock", tmp_path / "own.sock"
+    link_default_socket(default, own)
+    assert default.readlink() == own
+    unlink_default_socket(default, own)
+    assert not default.is_symlink()
+    default.symlink_to("podman.sock")
+    link_default_socket(default, own)
+    unlink_default_socket(default, own)
+    assert default.readlink() == Path("podman.sock")
+
+
+_LIKE_MACOS = """
+import importlib, os, select, signal, socket, sys
+import click
+MISSING = {
+    os: "sched_getaffinity pidfd_open memfd_create eventfd splice pipe2 setns unshare getxattr setxattr listxattr "
+        "copy_file_range fdatasync posix_fallocate posix_fadvise O_PATH O_TMPFILE O_DIRECT O_NOATIME getrandom",
+    select: "epoll",
+    signal: "SIGRTMIN SIGRTMAX SIGPWR SIGSTKFLT pidfd_send_signal",
+    socket: "AF_NETLINK AF_PACKET SO_PEERCRED SO_MARK SOCK_CLOEXEC SOCK_NONBLOCK TCP_KEEPIDLE TCP_USER_TIMEOUT",
+}
+for module, names in MISSING.items():
+    for name in names.split():
+        vars(module).pop(name, None)
+ALLOWED = ("node_agent.self_update",)
+class Block:
+    def find_spec(self, name, path=None, target=None):
+        if name.startswith(("manager", "node_agent.", "ctypes")) and not name.startswith(ALLOWED):
+            raise ImportError(f"{name} is only for nodes")
+sys.meta_path.insert(0, Block())
+from cli.main import cli, run
+def load(group):
+    ctx = click.Context(group)
+    for name in group.list_commands(ctx):
+        if isinstance(command := group.get_command(ctx, name), click.Group):
+            load(command)
+load(cli)
+for name in ("cli.ssh.provisioning", "cli.ssh.tunnel", "cli.ssh.backup", "cli.builds.submit", "web.app"):
+    importlib.import_module(name)
+host, file = sys.argv[1:]
+sys.exit(run(["-H", host, "stack", "deploy", "-d", "-c", file, "shop"]) or run(["-H", host, "service", "ls"]))
+"""
+
+
+def test_the_client_needs_nothing_that_only_linux_or_a_node_has(tmp_path: Path) -> None:
+    (tmp_path / "compose.yml").write_text("services: {web: {image: nginx}}")
+    with CliManager(tmp_path):
+        command = [
+            sys.executable,
+            "-c",
+            _LIKE_MACOS,
+            f"unix://{tmp_path}/pyswarm.sock",
+            tmp_path / "compose.yml",
+        ]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert "shop_web" in done.stdout
