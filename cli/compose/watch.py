@@ -26,6 +26,7 @@ from cli.commands.execute import output
 from cli.compose import local as local
 from cli.compose.copy import NotCopied, owned_by_root, unpack
 from cli.compose.files import settings
+from cli.compose.polled_tree import PolledTree
 from cli.compose.services import UpOptions, bring, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, short_name, stage, wants
@@ -261,7 +262,7 @@ class Watcher:
         self._quiet = quiet
 
     async def run(self) -> None:
-        tree = Tree({rule.path for rule in self._rules})
+        tree = (Tree if sys.platform == "linux" else PolledTree)({rule.path for rule in self._rules})
         try:
             await self._initial()
             click.echo("Watch enabled", err=True)

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.machine import initializing, setup
-from node_agent.health.facts import LINKS
 from pyswarm.api.node_commands import RepairNetwork
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.host import daemons, nodeconfig, supervisor
@@ -24,6 +23,8 @@ if TYPE_CHECKING:
 
 def fix_this_machine(state: Path) -> None:
     """Load kernel modules, install missing packages, and start the daemons if this machine is a node."""
+    from node_agent.health.facts import LINKS  # needs Linux, unlike the rest of `doctor`
+
     if os.geteuid() != 0:
         raise Invalid("doctor --fix needs root: try again with sudo")
     subprocess.run(["modprobe", "-a", *LINKS, "br_netfilter"], capture_output=True, check=False)

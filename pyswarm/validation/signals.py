@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Mapping
 
 from pyswarm.errors import invalid_field
 
+_LINUX = (
+    "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG "
+    "XCPU XFSZ VTALRM PROF WINCH IO PWR SYS"
+)
 _NAMES: Mapping[str, int] = {
-    name[3:]: int(number)
-    for name, number in signal.Signals.__members__.items()
-    if name not in ("SIGRTMIN", "SIGRTMAX")
+    **{name: number for number, name in enumerate(_LINUX.split(), 1)},
+    "IOT": 6, "CLD": 17, "POLL": 29,
 }
+"""The nodes' numbers. A client on macOS has others."""
 _RTMIN, _RTMAX = 34, 64
 """The real-time range of glibc and musl on Linux. The kernel's starts at 32, but the C libraries reserve the first
 two."""

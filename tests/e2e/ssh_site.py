@@ -57,7 +57,7 @@ class Site:
 
     def __init__(self) -> None:
         assert shutil.which("sudo"), "sudo is not installed: apt-get install sudo"
-        self.directory = Path(tempfile.mkdtemp(prefix="psssh-", dir="/var/tmp"))
+        self.directory = Path(tempfile.mkdtemp(prefix="ssh-", dir="/var/tmp"))
         self.directory.chmod(0o755)
         self.home = self.directory / "home"
         self.servers: list[SystemdMachine] = []
@@ -163,14 +163,17 @@ class Site:
             while step not in seen:
                 seen += (said := process.stderr.readline())
                 assert said, f"it never came to {step!r}:\n{seen}"
-            self.cut_connections()
+            assert self.cut_connections(), "there was no connection to cut"
             return process.stderr.read()
 
-    def cut_connections(self) -> None:
-        for socket in self.home.glob("pyswarm-ssh-*/" + "?" * 40):
+    def cut_connections(self) -> int:
+        """Close the laptop's SSH connections, and return their number."""
+        sockets = [*self.home.glob("pyswarm-ssh-*/" + "?" * 40)]
+        for socket in sockets:
             subprocess.run(
                 ["ssh", "-F", "none", "-S", socket, "-O", "exit", "-"], capture_output=True, check=False
             )
+        return len(sockets)
 
     def get(self, url: str) -> str:
         return self.run("curl", "--silent", "--max-time", "3", url, code=None).strip()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 import zipfile
@@ -12,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from cli import endpoint
+from cli.compose.polled_tree import PolledTree
 from cli.known_nodes import KnownNodes
 from cli.ssh import address, checks, connection, firewall, payload
 from cli.ssh.address import Address
@@ -20,6 +22,7 @@ from manager.engine_sockets import link_default_socket, unlink_default_socket
 from node_agent.self_update import packing
 from pyswarm import __version__
 from pyswarm.errors import Invalid
+from pyswarm.validation.signals import signal_number
 from tests.unit.cli_manager import CliManager
 
 
@@ -224,3 +227,17 @@ def test_the_client_needs_nothing_that_only_linux_or_a_node_has(tmp_path: Path) 
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "shop_web" in done.stdout
+
+
+def test_signals_have_the_numbers_of_linux() -> None:
+    for name, number in signal.Signals.__members__.items():
+        assert signal_number(name) == number
+
+
+async def test_without_inotify_changes_are_found_by_scanning(tmp_path: Path) -> None:
+    for name in ("kept", "edited", "deleted"):
+        (tmp_path / name).write_text("old")
+    tree = PolledTree([str(tmp_path)])
+    (tmp_path / "edited").write_text("newer")
+    (tmp_path / "deleted").rename(tmp_path / "created")
+    assert await tree.batch() == {str(tmp_path / name) for name in ("edited", "deleted", "created")}

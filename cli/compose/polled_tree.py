@@ -1,0 +1,48 @@
+"""Finds changed files for `compose watch` on a client without inotify, such as macOS."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+PERIOD = 0.5
+"""Seconds between two scans."""
+
+
+class PolledTree:
+    """Replaces `watch.Tree` by comparing scans of the roots."""
+
+    def __init__(self, roots: Iterable[str]) -> None:
+        self._roots = tuple(roots)
+        self._seen = self._scan()
+
+    async def batch(self) -> set[str]:
+        """Wait until paths have changed, and return them."""
+        while True:
+            await asyncio.sleep(PERIOD)
+            before, self._seen = self._seen, await asyncio.to_thread(self._scan)
+            if changed := {path for path, _ in before ^ self._seen}:
+                return changed
+
+    def close(self) -> None:
+        """Do nothing, since nothing is held between scans."""
+
+    def _scan(self) -> set[tuple[str, tuple[int, ...]]]:
+        """Return each path with its version. A directory's own times only reflect its entries."""
+        found: set[tuple[str, tuple[int, ...]]] = set()
+        for path in self._paths():
+            with contextlib.suppress(OSError):
+                status = path.lstat()
+                times = () if path.is_dir() else (status.st_ctime_ns, status.st_size)
+                found.add((str(path), (status.st_mode, *times)))
+        return found
+
+    def _paths(self) -> Iterator[Path]:
+        for root in self._roots:
+            yield Path(root)
+            for place, folders, files in os.walk(root):
+                folders[:] = [name for name in folders if name != ".git"]
+                yield from (Path(place, name) for name in (*folders, *files))

@@ -1,0 +1,96 @@
+"""Installation over SSH under faults, and failover between real managers: `make test-ssh`. Too slow for `make test`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.e2e.cluster import until
+from tests.e2e.ssh_site import PASSWORD, Site, address_of, traces
+from tests.e2e.systemd_machine import SystemdMachine
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(1800)]
+
+_WITHOUT_A_PACKAGE = r"""
+set -e
+dpkg --purge --force-depends wireguard-tools
+mkdir -p /srv/repository /srv/package/DEBIAN
+cd /srv/repository
+printf '%s\n' 'Package: wireguard-tools' 'Version: 1' 'Architecture: all' 'Maintainer: tests' 'Description: empty' \
+    > ../package/DEBIAN/control
+dpkg-deb --build ../package p.deb
+{ cat ../package/DEBIAN/control; echo Filename: ./p.deb; echo "Size: $(stat -c %s p.deb)"; } > Packages
+echo "SHA256: $(sha256sum < p.deb | cut -d' ' -f1)" >> Packages
+rm -f /etc/apt/sources.list.d/*
+echo 'deb [trusted=yes] file:/srv/repository ./' > /etc/apt/sources.list
+"""
+"""Makes apt install one of pyswarm's packages, from a repository on the server."""
+
+
+@pytest.fixture
+def site() -> Iterator[Site]:
+    made = Site()
+    try:
+        yield made
+    finally:
+        made.close()
+
+
+def leave(site: Site, server: SystemdMachine, url: str) -> None:
+    site.pyswarm(f"-H {url} leave --force --purge")
+    assert server.run("ls", "/run/docker.sock", ok=False) == ""
+
+
+def test_a_failure_leaves_the_server_as_it_was(site: Site) -> None:
+    site.start(servers=1)
+    (server,) = site.servers
+    server.run("bash", "-c", _WITHOUT_A_PACKAGE)
+    before = traces(server)
+    init = "init ssh://ann@server1 --sudo-password-stdin"
+    assert "listens on port 22" in site.pyswarm(f"{init} --api-port 22", input=PASSWORD, code=1)
+    failed = site.pyswarm(f"{init} --default-addr-pool nonsense", input=PASSWORD, code=1)
+    assert "Installing packages: wireguard-tools" in failed and "--default-addr-pool nonsense" in failed
+    assert traces(server) == before
+    assert site.pyswarm("context ls -q") == "default\n"
+
+
+@pytest.mark.parametrize(
+    "step",
+    ["Checked", "Sending", "Installing packages", "Installing pyswarm", "Adding ann", "Creating the cluster"],
+)
+def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
+    site.start(servers=1)
+    site.servers[0].run("bash", "-c", _WITHOUT_A_PACKAGE)
+    init = "init ssh://ann@server1 --sudo-password-stdin"
+    site.cut_at(step, init)
+    site.pyswarm(init, input=PASSWORD)
+    until(lambda: site.pyswarm("node ls --format {{.Status}}") == "Ready\n", "the node is ready")
+    assert ".pyswarm-install" not in site.servers[0].run("ls", "-A", "/opt")
+
+
+def test_managers_are_added_once_and_take_over(site: Site) -> None:
+    site.start(servers=3)
+    site.pyswarm("init ssh://root@server1")
+    add = "node add --role manager ssh://ann@server2 ssh://root@server3 --sudo-password-stdin"
+    site.cut_at("Joining", add)
+    assert "already in the cluster" in site.pyswarm(add, input=PASSWORD)
+    assert len(site.pyswarm("node ls -q --filter role=manager").split()) == 3
+
+    (site.home / "passphrase").write_text("open sesame\n")
+    site.pyswarm("backup saved --passphrase-file passphrase")
+    assert (site.home / "saved").stat().st_size > 1000
+
+    # A limited certificate, through a login that has no rights of its own
+    site.servers[0].run("useradd", "--shell", "/bin/sh", "--password", "*", "ci")
+    assert "no access" in site.pyswarm("-H ssh://ci@server1 node ls", code=1)
+    site.pyswarm("user create ci --role operator=shop")
+    site.pyswarm("context export ci ci.context --user ci")
+    site.pyswarm("context import ci ci.context")
+    site.pyswarm("context update ci --host ssh://ci@server1")
+    assert "User: ci" in site.pyswarm("-c ci info")
+
+    site.servers[0].cut_power()
+    until(lambda: "Unreachable" in site.pyswarm("node ls", code=None), "another manager answers", 180)
+    assert address_of(1) not in site.pyswarm("info --format {{.Swarm.NodeAddr}}")
+    leave(site, site.servers[2], "ssh://root@server3")
