@@ -12,7 +12,9 @@ _LINUX = (
 )
 _NAMES: Mapping[str, int] = {
     **{name: number for number, name in enumerate(_LINUX.split(), 1)},
-    "IOT": 6, "CLD": 17, "POLL": 29,
+    "IOT": 6,
+    "CLD": 17,
+    "POLL": 29,
 }
 """The nodes' numbers. A client on macOS has others."""
 _RTMIN, _RTMAX = 34, 64

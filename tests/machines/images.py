@@ -61,6 +61,17 @@ def fresh_server(debian: Debian, *, docker: bool = False) -> Image:
     return _build(debian, name, script, packages.debian_package(debian))
 
 
+def bare_server(debian: Debian) -> Image:
+    """Return a server with a node's system packages and no pyswarm. /wheels stands in for the package index."""
+    script = r"""
+        /root/install-deps.sh
+        printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
+        cp -rT /run/wheels /wheels
+    """
+    wheels = packages.wheels(debian, "dependencies", packages.DEPENDENCIES)
+    return _build(debian, "bare", script, packages.CONSTRAINTS, {"/run/wheels": wheels})
+
+
 def installed_server(debian: Debian) -> Image:
     """Return a server with pyswarm's package installed, which would take an emulated guest minutes."""
     script = "apt-get install -y --no-install-recommends /root/pyswarm_*.deb"
