@@ -45,6 +45,7 @@ from node_agent.network.plan.managers import manager_ports
 from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
+from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import Answers
@@ -207,6 +208,7 @@ class Agent:
                 self._worker.release_images,
                 self._paths.netns,
             ).handlers(),
+            SandboxedBuilds(self._paths, self._images, self._network, self._clock).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
             DockerCommands(self._paths.state, self._images, self._storage).handlers(),
             MachineCommands(

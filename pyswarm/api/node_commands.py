@@ -314,6 +314,15 @@ class BuildImage(NodeRequest[Identified]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class BuildInSandbox(BuildImage):
+    """Build an image without access to the node. The leader turns the builds of limited users into this."""
+
+    verb = "image.build_in_sandbox"
+    owner: str
+    """The id of the user, whose build cache is used."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CopyImage(NodeRequest[Nothing]):
     """Stream an image's files in chunks, each with its file's name."""
 

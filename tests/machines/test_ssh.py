@@ -15,7 +15,7 @@ from tests.machines.debian import DEBIAN_12, DEBIAN_13, run
 
 
 def test_three_commands_lead_to_a_page_that_two_nodes_serve(boot, tmp_path: Path) -> None:
-    manager, worker = guests = boot(images.bare_server(DEBIAN_12), images.bare_server(DEBIAN_13))
+    manager, worker = guests = boot(images.bare_server(DEBIAN_13), images.bare_server(DEBIAN_12))
     for guest in guests:
         guest.run("ufw allow 22/tcp && ufw --force enable")
     for name, text in SITE.items():
@@ -44,8 +44,17 @@ def test_three_commands_lead_to_a_page_that_two_nodes_serve(boot, tmp_path: Path
         )
 
     flags = f"--open-firewall 10.60.0.0/24 --insecure-registry {registry.ADDRESS}"
-    pyswarm(f"init ssh://root@{manager.address} {flags}")
-    assert "Downloading the Python packages" in pyswarm(f"node add ssh://root@{worker.address} {flags}")
+    assert "Downloading the Python packages" in pyswarm(f"init ssh://root@{manager.address} {flags}")
+    pyswarm(f"node add ssh://root@{worker.address} {flags}")
     pyswarm(f"stack deploy -c {tmp_path}/compose.yml site")
     Cluster(manager, (worker,)).wait_for_site()
     assert "4789/udp" in worker.run("ufw status")
+
+    # As in a CI job: the operator of this stack builds in the sandbox, from the registry's base image.
+    pyswarm("user create ci --role operator=site")
+    pyswarm(f"context export ci {tmp_path}/ci.context --user ci")
+    pyswarm(f"context import ci {tmp_path}/ci.context")
+    pyswarm(f"context update ci --host ssh://root@{manager.address}")
+    (tmp_path / "Dockerfile").write_text(SITE["Dockerfile"].replace("echo built", "echo sandboxed"))
+    pyswarm(f"--context ci stack deploy -c {tmp_path}/compose.yml site")
+    assert Cluster(manager, (worker,)).get(worker) == "sandboxed"

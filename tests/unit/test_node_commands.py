@@ -20,6 +20,7 @@ from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.volumes import VolumeCommands
+from node_agent.sandbox.builds import SandboxedBuilds
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import NodeRequest, read
 from pyswarm.errors import Invalid
@@ -107,6 +108,7 @@ def test_each_command_is_served_by_one_room() -> None:
     config: Any = SimpleNamespace(state=Path())
     rooms = (
         ImageCommands(nothing, Path(), list, nothing, Path),
+        SandboxedBuilds(config, nothing, nothing, nothing),
         VolumeCommands(nothing, nothing, nothing),
         DockerCommands(Path(), nothing, nothing),
         MachineCommands(nothing, nothing, nothing),

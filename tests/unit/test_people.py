@@ -388,7 +388,7 @@ async def test_a_service_with_power_is_the_operators_to_scale_not_to_change():
         start = ExecInputMessage(start=ExecStart(task="t1", argv=("sh",)), kind="start")
         with pytest.raises(PermissionDenied, match="may not exec in or attach to"):
             await anext(c.api.exec(messages(start), ann))
-        for verb in ("task.read", "task.write", "image.build", "node.doctor", "volume.send", "made.up"):
+        for verb in ("task.read", "task.write", "image.load", "node.doctor", "volume.send", "made.up"):
             with pytest.raises(PermissionDenied):
                 await anext(c.api.command(messages(NodeCommand(verb=verb, args='{"task": "t1"}')), ann))
         # a plain one may not be rolled back to one with power

@@ -93,8 +93,7 @@ class Guard:
         """Authorize the message, and return it with the exact id of the task that was checked."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
-            command_permissions.judge(access, view, first)
-            return first
+            return command_permissions.judge(access, view, first)
         if first.start is None:
             return first
         task = query.find(view, "task", first.start.task, access.sees)

@@ -1,7 +1,7 @@
 """The role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Pure.
 
-A verb without a rule is for administrators only. That includes everything that creates images: builds run as root on
-the node, and a tag can replace the image that another user's service starts next."""
+A verb without a rule is for administrators only. That includes everything that creates images, because a tag can replace
+the image that another user's service starts next. Only builds have an exception: see `builds`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, cast
 
-from manager.control.auth import privileges
+from manager.control.auth import builds, privileges
 from manager.control.auth.rbac import Access, stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import PersonRole, Service, Task, Volume
 
@@ -127,21 +128,24 @@ RULES: Mapping[str, Rule] = {
 }
 
 
-def judge(access: Access, view: View, command: NodeCommand) -> None:
-    """Raise PermissionDenied unless the user may run this command on a node."""
+def judge(access: Access, view: View, command: NodeCommand) -> NodeCommand:
+    """Return the command to send to the node. Raises PermissionDenied unless the user may run it."""
     if access.everything:
-        return
+        return command
     try:
         arguments = json.loads(command.args or "{}")
     except ValueError:
         arguments = None
     if not isinstance(arguments, dict):
         raise Invalid(f"{command.verb}: the arguments are not a JSON object")
+    if command.verb == BuildImage.verb:
+        return builds.sandboxed(access, view, command, cast("Arguments", arguments))
     rule = RULES.get(command.verb)
     if rule is None:
         raise PermissionDenied(f"{access.name} may not use {command.verb}: this requires the admin role")
     if not rule(access, view, cast("Arguments", arguments)):
         raise PermissionDenied(f"{access.name} has no role that allows {command.verb} here")
+    return command
 
 
 def _volume_shown(access: Access, view: View, row: Arguments) -> bool:

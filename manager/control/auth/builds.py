@@ -1,0 +1,69 @@
+"""Decides which builds the operator of a stack may run, and sends them to a sandbox (`node_agent.sandbox`). Pure.
+
+The sandbox confines everything that a build reads and runs. What is left to decide here is the image's name, because
+images are shared by all stacks."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from manager.control.auth import privileges
+from manager.control.auth.rbac import Access, stack_of
+from manager.state import View
+from pyswarm.api import NodeCommand, node_commands
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.images.references import parse
+
+
+def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:
+    """Return the command that runs this build in the user's sandbox. Raises PermissionDenied, or Invalid."""
+    if not access.stacks("operator"):
+        raise PermissionDenied(
+            f"{access.name} may not build images: this requires the admin role, or the operator role for a named stack"
+        )
+    if arguments.get("mirror"):  # the client then sends an archive
+        raise Invalid("a sandboxed build takes its context as an archive")
+    request = node_commands.read(BuildImage, command.args)
+    for tag in request.tags:
+        _judge_tag(access, view, str(tag))
+    refused = {
+        "privileged": request.privileged,
+        "ssh": request.ssh,
+        "limits": request.limits,
+        "network": request.network not in ("", "default", "none"),
+    }
+    if names := [name for name, asked in refused.items() if asked]:
+        raise PermissionDenied(f"{access.name} may not build with {', '.join(names)}: this requires the admin role")
+    confined = {**json.loads(request.arguments()), "owner": access.user_id}
+    return replace(command, verb=BuildInSandbox.verb, args=json.dumps(confined))
+
+
+def _judge_tag(access: Access, view: View, tag: str) -> None:
+    stacks, name = access.stacks("operator"), _local_name(tag)
+    stack_names = {*stacks, *(stack_of(service) for service in view.services())} - {""}
+    owners = [stack for stack in stack_names if name.startswith((f"{stack}-", f"{stack}_"))]
+    if max(owners, key=len, default="") not in stacks:  # shop-admin-web belongs to shop-admin, not to shop
+        raise PermissionDenied(
+            f"{access.name} may not build {tag}: name it {stacks[0]}-NAME, without a registry and outside of other "
+            "stacks' names, or leave out the service's `image`"
+        )
+    for service in view.services():
+        task = service.spec.task
+        images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
+        if name in map(_local_name, images) and (stack_of(service) not in stacks or privileges.of_task(task)):
+            raise PermissionDenied(
+                f"{access.name} may not build {tag}: a privileged service or one of another stack uses that image"
+            )
+
+
+def _local_name(image: str) -> str:
+    """Return the name of an image without a registry, namespace and tag; "" for any other image."""
+    try:
+        domain, _, path = parse(image).made_name.partition("/")
+    except Invalid:
+        return ""
+    return path.rpartition(":")[0] if domain == "localhost" and "/" not in path else ""

@@ -1,0 +1,146 @@
+"""The node command for sandboxed builds. Each user has one sandbox, which keeps its build cache."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import shutil
+import sys
+from collections import defaultdict, deque
+from collections.abc import AsyncGenerator, Callable
+from dataclasses import asdict
+from pathlib import Path
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.buildah import Images
+from node_agent.interfaces import NetworkPort, Paths
+from node_agent.sandbox import jail, result
+from node_agent.sandbox.inside import CONTEXT, RESULT
+from pyswarm.api.node_commands import BuildInSandbox, Identified
+from pyswarm.clock import Clock, RandomIds
+from pyswarm.errors import Invalid
+from pyswarm.objects import Task
+from pyswarm.specs import ContainerSpec, TaskSpec
+
+LIFETIME = 7 * 24 * 3600.0
+"""Seconds after which a sandbox and its cache are deleted, at the next sandboxed build of any user."""
+_LONGEST_TEXT = 64 * 1024
+_ENVIRONMENT = {
+    "PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin",
+    "HOME": "/root",
+    "XDG_RUNTIME_DIR": "/run",
+    "PYTHONPATH": str(Path(__file__).resolve().parents[2]),
+    # These tell buildah that it is already in a user namespace, and has no privileges outside of it.
+    "_CONTAINERS_USERNS_CONFIGURED": "done",
+    "_CONTAINERS_ROOTLESS_UID": str(jail.FIRST_ID),
+    "_CONTAINERS_ROOTLESS_GID": str(jail.FIRST_ID),
+}
+
+
+class SandboxedBuilds:
+    def __init__(self, paths: Paths, images: Images, network: NetworkPort, clock: Clock) -> None:
+        self._paths = paths
+        self._directory = paths.state / "sandboxes"
+        self._images = images
+        self._network = network
+        self._clock = clock
+        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    def handlers(self) -> Handlers:
+        return on(BuildInSandbox, self._build)
+
+    async def _build(self, asked: BuildInSandbox, exchange: Exchange) -> Identified:
+        if not asked.owner.isalnum():
+            raise Invalid(f"{asked.owner!r} is not the id of a user")
+        await self._delete_old()
+        directory = self._directory / asked.owner
+        async with self._locks[asked.owner]:
+            try:
+                await asyncio.to_thread(_prepare, directory)
+                if asked.context == "-":
+                    await exchange.save(directory / "work" / CONTEXT)
+                    os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
+                await self._run(asked, directory, exchange.say)
+                await asyncio.to_thread(result.copy_image, directory / "store" / RESULT, directory / RESULT)
+                (image,) = await self._images.load(directory / RESULT)
+            finally:
+                await asyncio.to_thread(_clean, directory)
+        for tag in asked.tags:
+            await self._images.tag(image, tag)
+        return {"id": image.removeprefix("sha256:")}
+
+    async def _delete_old(self) -> None:
+        for mark in self._directory.glob("*/root"):
+            lock = self._locks[mark.parent.name]
+            if not lock.locked() and mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
+                async with lock:
+                    await asyncio.to_thread(shutil.rmtree, mark.parent, ignore_errors=True)
+
+    @contextlib.asynccontextmanager
+    async def _own_network(self, *, connected: bool) -> AsyncGenerator[str]:
+        """Yield the id of a network namespace like that of a task without networks: it reaches the outside, but neither
+        the node's loopback, nor the managers' ports, nor any overlay network."""
+        container = ContainerSpec(image="", network_mode="" if connected else "none")
+        task = Task(id=RandomIds().new_id(), service_name="build", spec=TaskSpec(container=container))
+        try:
+            await self._network.attach(task)
+            yield task.id
+        finally:
+            await self._network.detach(task.id)
+            shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
+
+    async def _run(self, asked: BuildInSandbox, directory: Path, say: Callable[[str], None]) -> None:
+        """Run the build. No process of the sandbox is left when this returns."""
+        job = {"request": asked.arguments(), "access": asdict(self._images.access)}
+        async with self._own_network(connected=asked.network != "none") as network:
+            process = await asyncio.create_subprocess_exec(
+                *("nsenter", f"--net={self._paths.netns(network)}"),
+                *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
+                *(sys.executable, "-m", jail.__name__, directory, self._paths.task_run(network)),
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.PIPE,
+                env=_ENVIRONMENT,
+                cwd="/",
+                start_new_session=True,
+            )
+            assert process.stdin is not None and process.stdout is not None and process.stderr is not None
+            errors: deque[str] = deque(maxlen=10)
+            try:
+                process.stdin.write(json.dumps(job).encode())
+                process.stdin.close()
+                await asyncio.gather(_lines(process.stdout, say), _lines(process.stderr, errors.append))
+                code = await process.wait()
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    process.kill()
+                await process.wait()
+        if code:
+            raise Invalid("\n".join(errors) or "the build was killed")
+
+
+async def _lines(stream: asyncio.StreamReader, take: Callable[[str], None]) -> None:
+    rest = b""
+    while chunk := await stream.read(_LONGEST_TEXT):
+        *lines, rest = (rest[-_LONGEST_TEXT:] + chunk).split(b"\n")
+        for line in lines:
+            take(line.decode(errors="replace"))
+
+
+def _prepare(directory: Path) -> None:
+    _clean(directory)
+    directory.parent.mkdir(mode=0o700, exist_ok=True)
+    (directory / "root").mkdir(parents=True, exist_ok=True)
+    for name in ("store", "work"):
+        (directory / name).mkdir(exist_ok=True)
+        os.chown(directory / name, jail.FIRST_ID, jail.FIRST_ID)
+
+
+def _clean(directory: Path) -> None:
+    """Delete the files of one build."""
+    shutil.rmtree(directory / "work", ignore_errors=True)
+    for path in (directory / RESULT, directory / "store" / RESULT):
+        with contextlib.suppress(OSError):
+            path.unlink()

@@ -1,0 +1,62 @@
+"""Runs one build in the sandbox, with the agent's own build code and an image store of the sandbox's.
+
+Standard input has the request and the registry settings. The build's output goes to standard output, and an error to
+standard error. The context and the result are archives in `WORK`."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+from node_agent.images.buildah import Images
+from node_agent.images.remote_context import unpack_context
+from node_agent.interfaces import Paths
+from node_agent.sandbox.jail import STORE, WORK
+from pyswarm.api import node_commands
+from pyswarm.api.node_commands import BuildInSandbox
+from pyswarm.errors import PyswarmError
+from pyswarm.images.access import RegistryAccess
+from pyswarm.images.dockerfiles import PACKED
+
+CONTEXT, RESULT = "context.tar", "image.tar"
+
+
+def _say(line: str) -> None:
+    sys.stdout.write(f"{line}\n")
+    sys.stdout.flush()
+
+
+def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
+    context = WORK / "context"
+    context.mkdir()
+    unpack_context(WORK / CONTEXT, context)
+    if (context / PACKED).is_dir():
+        (context / PACKED).rename(WORK / PACKED)
+    further = {
+        name: str(WORK / place) if place.startswith(f"{PACKED}/") else place
+        for name, place in request.additional_contexts.items()
+    }
+    return replace(request, context=str(context), additional_contexts=further)
+
+
+async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
+    images = Images(Paths(state=STORE, run=Path("/run/pyswarm")), access=access)
+    request = replace(request, network="host")  # the sandbox's own, which is the one that was asked for
+    sent = request.context == "-"
+    image_id = await images.build(_unpacked(request) if sent else request, _say, own_context=sent)
+    await images.save([image_id], STORE / RESULT)
+
+
+def main() -> None:
+    job = json.load(sys.stdin)
+    try:
+        asyncio.run(_build(node_commands.read(BuildInSandbox, job["request"]), RegistryAccess(**job["access"])))
+    except PyswarmError as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,99 @@
+"""Confines a build: `python -m node_agent.sandbox.jail DIRECTORY FILES`, as root and as the first process of new mount
+and PID namespaces. It replaces the root file system, and runs `inside` in a user namespace.
+
+DIRECTORY has `store` and `work`, which the build may change. FILES has its `hosts` and `resolv.conf`."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import NoReturn
+
+from node_agent.storage import mounts
+from node_agent.storage.mounts import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_RDONLY, MS_REMOUNT
+
+FIRST_ID = 0x7000_0000
+"""The node's id of the sandbox's root. It is above the ranges of useradd, /etc/subuid and systemd's containers."""
+IDS = 1 << 24
+"""Images may have files of users with ids far above 65535."""
+STORE, WORK = Path("/store"), Path("/work")
+_CODE = Path(__file__).resolve().parents[2]
+_SHOWN = (
+    *("/usr", "/bin", "/sbin", "/lib", "/lib64"),
+    *("/etc/ld.so.cache", "/etc/alternatives", "/etc/ssl/certs", "/etc/containers/policy.json"),
+    *(sys.base_prefix, sys.prefix, str(_CODE / "node_agent"), str(_CODE / "pyswarm")),
+)
+"""All that the build sees of the node, read-only: programs, and what to trust."""
+_DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+_CLONE_NEWNS, _CLONE_NEWUSER = 0x20000, 0x10000000
+
+
+def _bind(source: Path, target: Path, flags: int) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    if not target.exists():
+        target.mkdir() if source.is_dir() else target.touch()
+    mounts.mount(str(source), target, flags=MS_BIND)
+    mounts.mount("", target, flags=MS_BIND | MS_REMOUNT | MS_NOSUID | flags)
+
+
+def _change_root(directory: Path, files: Path) -> None:
+    root = directory / "root"
+    mounts.mount("tmpfs", root, "tmpfs", MS_NOSUID, "mode=755,size=1m")
+    for name in ("run", "tmp", "var/tmp", "root"):
+        (root / name).mkdir(parents=True)
+        mounts.mount("tmpfs", root / name, "tmpfs", MS_NOSUID | MS_NODEV, f"size=256m,uid={FIRST_ID},gid={FIRST_ID}")
+    for path in (Path(each) for each in _SHOWN if Path(each).exists()):
+        _bind(path, root / path.relative_to("/"), MS_RDONLY | MS_NODEV)
+    for name in ("hosts", "resolv.conf"):
+        (root / "etc" / name).write_bytes((files / name).read_bytes())
+    (root / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
+    (root / "etc/group").write_text("root:x:0:\n")
+    for name in _DEVICES:
+        _bind(Path("/dev", name), root / "dev" / name, 0)
+    for path in (STORE, WORK):
+        _bind(directory / path.name, root / path.name, MS_NODEV)
+    for name in ("proc", "sys/fs/cgroup", "old"):
+        (root / name).mkdir(parents=True)
+    mounts.mount("proc", root / "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
+    # runc insists on a cgroup file system, but runs the steps without changing it.
+    mounts.mount("cgroup2", root / "sys/fs/cgroup", "cgroup2")
+    mounts.mount("", root / "sys/fs/cgroup", flags=MS_BIND | MS_REMOUNT | MS_RDONLY)
+    os.chdir(root)
+    subprocess.run(["pivot_root", ".", "old"], check=True)
+    mounts.unmount("/old")
+
+
+def _enter_user_namespace(unshared: int, mapped: int) -> NoReturn:
+    """Become the root of a new user namespace. The kernel locks the mounts that it inherits."""
+    if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWUSER | _CLONE_NEWNS):
+        sys.exit(f"this node cannot create a user namespace: {os.strerror(ctypes.get_errno())}")
+    os.write(unshared, b".")
+    os.read(mapped, 1)
+    os.setgroups([])
+    os.setgid(0)
+    os.setuid(0)
+    os.execv(sys.executable, [sys.executable, "-m", "node_agent.sandbox.inside"])
+
+
+def main() -> int:
+    os.umask(0o022)
+    Path("/proc/self/oom_score_adj").write_text("0")  # the agent's is lower
+    _change_root(Path(sys.argv[1]), Path(sys.argv[2]))
+    (unshared, tell_unshared), (mapped, tell_mapped) = os.pipe(), os.pipe()
+    if (child := os.fork()) == 0:
+        _enter_user_namespace(tell_unshared, mapped)
+    os.close(tell_unshared)
+    if os.read(unshared, 1):
+        for name in ("uid_map", "gid_map"):
+            Path(f"/proc/{child}/{name}").write_text(f"0 {FIRST_ID} {IDS}\n")
+        os.write(tell_mapped, b".")
+    while (ended := os.wait())[0] != child:  # the first process also reaps orphans
+        pass
+    return int(ended[1] != 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

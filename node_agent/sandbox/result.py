@@ -1,0 +1,52 @@
+"""Takes the image out of a sandbox, whose files are not trusted."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import stat
+import tarfile
+from pathlib import Path
+from typing import IO
+
+from node_agent.images.archive import INDEX
+from pyswarm.errors import Invalid
+
+_LARGEST_INDEX = 1024 * 1024
+
+
+def copy_image(source: Path, target: Path) -> None:
+    """Write a new archive with only the configuration and the layers of the image in `source`. Whatever names the
+    sandbox gave it are left behind. Blocking. Raises Invalid."""
+    try:
+        if not stat.S_ISREG(source.lstat().st_mode):
+            raise OSError("it is not a regular file")
+        with (
+            open(os.open(source, os.O_RDONLY | os.O_NOFOLLOW), "rb") as file,
+            tarfile.open(fileobj=file, mode="r:") as given,
+            tarfile.open(target, "w") as clean,
+        ):
+            (image,) = json.loads(_member(given, INDEX).read(_LARGEST_INDEX))
+            wanted = [image["Config"], *(image["Layers"] or ())]
+            names = {name: f"file{number}" for number, name in enumerate(dict.fromkeys(wanted))}
+            for name, new in names.items():
+                _add(clean, new, _member(given, name))
+            index = [{"Config": names[wanted[0]], "Layers": [names[name] for name in wanted[1:]]}]
+            _add(clean, INDEX, io.BytesIO(json.dumps(index).encode()))
+    except (OSError, tarfile.TarError, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise Invalid(f"the build left no usable image: {error}") from None
+
+
+def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
+    file = archive.extractfile(name)
+    if file is None:
+        raise ValueError(f"{name} is not a file")
+    return file
+
+
+def _add(archive: tarfile.TarFile, name: str, file: IO[bytes]) -> None:
+    entry = tarfile.TarInfo(name)
+    entry.size = file.seek(0, os.SEEK_END)
+    file.seek(0)
+    archive.addfile(entry, file)
