@@ -102,7 +102,7 @@ install_packages() {
 }
 
 install_program() {
-    local wheel pip=("$home/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir)
+    local wheel pip=("$home/bin/python" -m pip install -q --disable-pip-version-check --no-cache-dir --no-compile)
     step "Installing pyswarm in $home"
     [ ! -e $home/incomplete ] || rm -rf $home
     if [ -e $home ]; then
@@ -120,6 +120,8 @@ install_program() {
         step "Downloading the Python packages for this machine's Python and architecture"
         must "${pip[@]}" --retries 2 "$wheel"
     fi
+    # Unlike pip, this uses all cores and leaves out the libraries' tests. What it cannot compile is never imported.
+    $home/bin/python -m compileall -q -j 0 -x /tests/ $home/lib > /dev/null 2>&1 9>&-
     link $home/bin/pyswarm /usr/local/bin/pyswarm
     install_docker_stand_in
     sync -f $home

@@ -53,7 +53,9 @@ async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
 def main() -> None:
     job = json.load(sys.stdin)
     try:
-        asyncio.run(_build(node_commands.read(BuildInSandbox, job["request"]), RegistryAccess(**job["access"])))
+        asyncio.run(
+            _build(node_commands.read(BuildInSandbox, job["request"]), RegistryAccess(**job["access"]))
+        )
     except PyswarmError as error:
         sys.exit(str(error))
 

@@ -44,7 +44,9 @@ def _change_root(directory: Path, files: Path) -> None:
     mounts.mount("tmpfs", root, "tmpfs", MS_NOSUID, "mode=755,size=1m")
     for name in ("run", "tmp", "var/tmp", "root"):
         (root / name).mkdir(parents=True)
-        mounts.mount("tmpfs", root / name, "tmpfs", MS_NOSUID | MS_NODEV, f"size=256m,uid={FIRST_ID},gid={FIRST_ID}")
+        mounts.mount(
+            "tmpfs", root / name, "tmpfs", MS_NOSUID | MS_NODEV, f"size=256m,uid={FIRST_ID},gid={FIRST_ID}"
+        )
     for path in (Path(each) for each in _SHOWN if Path(each).exists()):
         _bind(path, root / path.relative_to("/"), MS_RDONLY | MS_NODEV)
     for name in ("hosts", "resolv.conf"):

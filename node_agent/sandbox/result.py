@@ -34,7 +34,15 @@ def copy_image(source: Path, target: Path) -> None:
                 _add(clean, new, _member(given, name))
             index = [{"Config": names[wanted[0]], "Layers": [names[name] for name in wanted[1:]]}]
             _add(clean, INDEX, io.BytesIO(json.dumps(index).encode()))
-    except (OSError, tarfile.TarError, ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+    except (
+        OSError,
+        tarfile.TarError,
+        ValueError,
+        KeyError,
+        TypeError,
+        AttributeError,
+        RecursionError,
+    ) as error:
         raise Invalid(f"the build left no usable image: {error}") from None
 
 

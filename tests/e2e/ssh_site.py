@@ -171,7 +171,7 @@ class Site:
         sockets = [*self.home.glob("pyswarm-ssh-*/" + "?" * 40)]
         for socket in sockets:
             subprocess.run(
-                ["ssh", "-F", "none", "-S", socket, "-O", "exit", "-"], capture_output=True, check=False
+                ["ssh", "-F", "none", "-S", socket, "-O", "exit", "unused"], capture_output=True, check=False
             )
         return len(sockets)
 

@@ -45,7 +45,7 @@ def test_an_operator_builds_in_a_sandbox(shared: Cluster, tmp_path: Path) -> Non
     assert "may not build busybox" in far(home, "build", "-t", "busybox", str(context)).stderr
 
     with (context / "Dockerfile").open("w") as file:
-        file.write("FROM scratch\nCOPY busybox /\nRUN [\"/busybox\", \"false\"]\n")
+        file.write('FROM scratch\nCOPY busybox /\nRUN ["/busybox", "false"]\n')
     failed = far(home, "build", "-t", "boxed-web", str(context))
     assert failed.returncode == 1 and "exit status 1" in failed.stderr, failed
 

@@ -91,7 +91,7 @@ class Servers:
     def disconnect(self) -> None:
         for path in self.directory.glob("pyswarm-ssh-*/" + "?" * 40):
             subprocess.run(
-                ["ssh", "-F", "none", "-S", path, "-O", "exit", "-"], capture_output=True, check=False
+                ["ssh", "-F", "none", "-S", path, "-O", "exit", "unused"], capture_output=True, check=False
             )
 
     def pyswarm(self, *arguments: str, code: int = 0) -> subprocess.CompletedProcess[str]:

@@ -39,12 +39,15 @@ def test_an_operators_build_goes_to_their_sandbox_and_an_administrators_does_not
     tags = ("shop-web", "shop_worker:2")
     command = judged(CI, tags=tags, network="none")
     assert command.verb == BuildInSandbox.verb
-    assert read(BuildInSandbox, command.args) == BuildInSandbox(context="-", tags=tags, network="none", owner="u1")
+    assert read(BuildInSandbox, command.args) == BuildInSandbox(
+        context="-", tags=tags, network="none", owner="u1"
+    )
     assert judged(Access(name="root"), tags=("nginx",)).verb == BuildImage.verb
 
 
 @pytest.mark.parametrize(
-    "tag", ["nginx", "shopping", "example.com/shop-web", "shop-web/x", "shop-admin-web", "shop-agent", "shop-base"]
+    "tag",
+    ["nginx", "shopping", "example.com/shop-web", "shop-web/x", "shop-admin-web", "shop-agent", "shop-base"],
 )
 def test_an_image_name_that_is_not_the_stacks_own_is_refused(tag: str) -> None:
     with pytest.raises(PermissionDenied, match=f"ci may not build {tag}: "):
@@ -53,7 +56,13 @@ def test_an_image_name_that_is_not_the_stacks_own_is_refused(tag: str) -> None:
 
 @pytest.mark.parametrize(
     "fields",
-    [{"privileged": True}, {"ssh": ("default",)}, {"network": "host"}, {"network": "container:t1"}, {"limits": {"memory": "1"}}],
+    [
+        {"privileged": True},
+        {"ssh": ("default",)},
+        {"network": "host"},
+        {"network": "container:t1"},
+        {"limits": {"memory": "1"}},
+    ],
 )
 def test_options_that_need_the_node_are_refused(fields: dict[str, Any]) -> None:
     with pytest.raises(PermissionDenied, match=f"may not build with {next(iter(fields))}"):
@@ -70,7 +79,9 @@ def test_a_user_cannot_choose_the_sandbox() -> None:
     with pytest.raises(PermissionDenied):
         command_permissions.judge(CI, VIEW, BuildInSandbox(context="-", owner="u2").command())
     with pytest.raises(Invalid, match="unknown arguments owner"):
-        command_permissions.judge(CI, VIEW, NodeCommand(verb=BuildImage.verb, args='{"context": "-", "owner": "u2"}'))
+        command_permissions.judge(
+            CI, VIEW, NodeCommand(verb=BuildImage.verb, args='{"context": "-", "owner": "u2"}')
+        )
 
 
 def packed(path: Path, index: object, **files: bytes) -> Path:
@@ -93,7 +104,9 @@ def test_only_the_configuration_and_the_layers_leave_the_sandbox(tmp_path: Path)
     assert len(files) == 2
 
 
-@pytest.mark.parametrize("index", [[], {}, [{"Config": "missing", "Layers": []}], [{"Config": [], "Layers": 1}]])
+@pytest.mark.parametrize(
+    "index", [[], {}, [{"Config": "missing", "Layers": []}], [{"Config": [], "Layers": 1}]]
+)
 def test_a_malformed_result_is_refused(tmp_path: Path, index: object) -> None:
     with pytest.raises(Invalid, match="left no usable image"):
         copy_image(packed(tmp_path / "given", index), tmp_path / "clean")

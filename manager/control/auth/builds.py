@@ -37,7 +37,9 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
         "network": request.network not in ("", "default", "none"),
     }
     if names := [name for name, asked in refused.items() if asked]:
-        raise PermissionDenied(f"{access.name} may not build with {', '.join(names)}: this requires the admin role")
+        raise PermissionDenied(
+            f"{access.name} may not build with {', '.join(names)}: this requires the admin role"
+        )
     confined = {**json.loads(request.arguments()), "owner": access.user_id}
     return replace(command, verb=BuildInSandbox.verb, args=json.dumps(confined))
 
