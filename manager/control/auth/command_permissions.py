@@ -1,7 +1,7 @@
 """The role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Pure.
 
-A verb without a rule is for administrators only. That includes everything that creates images, because a tag can replace
-the image that another user's service starts next. Only builds have an exception: see `builds`."""
+A verb without a rule is for administrators only. That includes everything that creates images, because a tag can
+replace the image that another user's service starts next. Only builds have an exception: see `builds`."""
 
 from __future__ import annotations
 
