@@ -262,7 +262,7 @@ class Watcher:
         self._quiet = quiet
 
     async def run(self) -> None:
-        tree = (Tree if sys.platform == "linux" else PolledTree)({rule.path for rule in self._rules})
+        tree = (Tree if os.uname().sysname == "Linux" else PolledTree)({rule.path for rule in self._rules})
         try:
             await self._initial()
             click.echo("Watch enabled", err=True)
