@@ -87,7 +87,8 @@ class App:
         from cli import context_store
         from cli.endpoint import Endpoint
 
-        self.endpoint = Endpoint(self.host, self.context or ("" if self.host else context_store.current()))
+        name = self.context or ("" if self.host else context_store.current())
+        self.endpoint = Endpoint(self.host, "" if name == context_store.DEFAULT else name)
         with contextlib.closing(self.endpoint) as endpoint:
             async with await endpoint.connect(at_once=at_once) as client:
                 yield client

@@ -31,9 +31,10 @@ def chosen(what: Sequence[str], scratch: Path) -> Packages:
     if not what:
         here = packing.installed()
         try:
-            return Packages(here.version, (packing.pack(here.kind, scratch),))
+            packed = packing.pack(here.kind, scratch)
         except packing.Unpackable as error:
             raise Invalid(str(error)) from None
+        return Packages(version_of(packed.name), (packed,))
     if len(what) == 1 and not Path(what[0]).exists() and _VERSION.fullmatch(what[0]):
         files = tuple(fetching.fetch(what[0], scratch))
         return Packages(version_of(files[0].name), files)

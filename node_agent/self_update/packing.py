@@ -108,11 +108,7 @@ def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
 
 def pack(kind: str, directory: Path) -> Path:
     """Pack the current installation, and return the package file. Raises Unpackable."""
-    if kind == "deb":
-        return _deb(directory)
-    if kind == "wheel":
-        return repack(metadata.distribution("pyswarm"), directory)
-    raise Unpackable("pyswarm runs from a checkout here: build a package with `make deb`, and pass that")
+    return _deb(directory) if kind == "deb" else own_wheel(directory)
 
 
 # ------------------------------------------------------------------------------ Debian packages

@@ -72,10 +72,25 @@ def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
 def test_managers_are_added_once_and_take_over(site: Site) -> None:
     site.start(servers=3)
     site.pyswarm("init ssh://root@server1")
+    site.pyswarm("context export direct direct.context")
     add = "node add --role manager ssh://ann@server2 ssh://root@server3 --sudo-password-stdin"
     site.cut_at("Joining", add)
     assert "already in the cluster" in site.pyswarm(add, input=PASSWORD)
     assert len(site.pyswarm("node ls -q --filter role=manager").split()) == 3
+
+    # A context without SSH, from before the other managers were added
+    def direct(*arguments: str) -> str:
+        return site.servers[1].run("/usr/local/bin/pyswarm", *arguments, ok=False)
+
+    (site.servers[1].directory / "state/direct").write_bytes((site.home / "direct.context").read_bytes())
+    direct("context", "import", "direct", "/var/lib/pyswarm/direct")
+    assert "server3" in direct("--context", "direct", "node", "ls")
+
+    with site.popen("pyswarm", "ui", "--no-open") as ui:
+        try:
+            assert ui.stdout is not None and "<html" in site.get(ui.stdout.readline().split()[-1]).lower()
+        finally:
+            ui.terminate()
 
     (site.home / "passphrase").write_text("open sesame\n")
     site.pyswarm("backup saved --passphrase-file passphrase")
@@ -93,4 +108,5 @@ def test_managers_are_added_once_and_take_over(site: Site) -> None:
     site.servers[0].cut_power()
     until(lambda: "Unreachable" in site.pyswarm("node ls", code=None), "another manager answers", 180)
     assert address_of(1) not in site.pyswarm("info --format {{.Swarm.NodeAddr}}")
+    until(lambda: "server3" in direct("--context", "direct", "node", "ls"), "the context fails over")
     leave(site, site.servers[2], "ssh://root@server3")

@@ -67,9 +67,10 @@ class Servers:
         stack = self._running[number] = self._stack.enter_context(ExitStack())
         objects = (Cluster(id=cluster), *nodes)
         manager = stack.enter_context(CliManager(run, node_id=str(number) * 25, objects=objects))
+        forbidden = "yes" if number == 1 else "no"
         (run / "config").write_text(
             f"ListenAddress 127.0.0.{number}:{self.port}\nHostKey {self.directory}/host\nStrictModes no\nPidFile none\n"
-            f"AuthorizedKeysFile {self.directory}/user.pub\nDisableForwarding yes\n"
+            f"AuthorizedKeysFile {self.directory}/user.pub\nDisableForwarding {forbidden}\n"
             f'SetEnv PYSWARM_RUN_DIR={run} HOME={run}\nForceCommand echo Welcome; eval "$SSH_ORIGINAL_COMMAND"\n'
         )
         Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
@@ -176,3 +177,16 @@ def test_an_unknown_host_key_is_not_accepted(servers: Servers) -> None:
     assert "Host key verification failed" in refused.stderr
     assert f"`ssh -l root -p {servers.port} 127.0.0.1`" in refused.stderr
     assert servers.logins(1) == 0
+
+
+def test_a_jump_host_in_the_users_configuration_is_used(servers: Servers) -> None:
+    servers.start(1)
+    servers.start(2)
+    config = servers.directory / "config"
+    hidden = (
+        f"Host hidden\nHostName 127.0.0.1\nPort {servers.port}\nProxyJump root@127.0.0.2:{servers.port}\n"
+    )
+    config.write_text(config.read_text().replace("RemoteCommand tmux\n", "") + hidden)
+    for _ in range(2):
+        assert "m1" in servers.pyswarm("-H", "ssh://root@hidden", "node", "ls").stdout
+    assert (servers.logins(1), servers.logins(2)) == (1, 1)
