@@ -103,10 +103,7 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
     if needs_program(facts, version):
         yield from _installation_problems(facts, version)
     if facts.member is None and (taken := sorted(facts.listening.intersection(ports))):
-        yield (
-            f"another program listens on port {', '.join(map(str, taken))}: find it with `ss -ltnp` and stop it. If "
-            "it is Docker Swarm, see `pyswarm migrate`"
-        )
+        yield f"another program listens on port {', '.join(map(str, taken))}: find it with `ss -ltnp` and stop it"
 
 
 def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
