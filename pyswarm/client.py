@@ -6,6 +6,7 @@ use it as `async with Client.local(socket) as client`."""
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import aclosing
 from copy import copy
@@ -84,6 +85,7 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import (
+    STACK_LABEL,
     ClusterSpec,
     ConfigSpec,
     ExternalCA,
@@ -401,6 +403,15 @@ class Client:
 
     async def remove_stack(self, stack: str) -> DeployResponse:
         return await self._stub.unary("Control.RemoveStack", RemoveStackRequest(stack=stack))
+
+    async def stacks(self) -> Mapping[str, int]:
+        """Return the number of services of each stack."""
+        request = ListRequest(
+            kind="service", filters=(Filter(key="label", value=STACK_LABEL),), by_stack=True
+        )
+        answer = await self._stub.unary("Control.List", request)
+        counted = Counter(each.spec.labels[STACK_LABEL] for each in answer.services)  # from an older manager
+        return {**counted, **{each.name: each.services for each in answer.stacks}}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
         """Return a stack's history, oldest first, or the newest revision of every stack."""

@@ -483,8 +483,7 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
 
 async def suggestion(client: Client, name: str) -> str:
     """Return ` (did you mean shop?)` if another stack has a similar name, and "" otherwise."""
-    stacks = {each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])}
-    return did_you_mean(name, sorted(stacks - {name}))
+    return did_you_mean(name, sorted((await client.stacks()).keys() - {name}))
 
 
 @stack.command("ls")
@@ -493,10 +492,7 @@ async def suggestion(client: Client, name: str) -> str:
 @read_only
 async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     """List stacks."""
-    counts = Counter(
-        each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])
-    )
-
+    counts = await client.stacks()
     shown = [
         row(Name=name, Services=str(counts[name]), Orchestrator="Swarm", Namespace="")
         for name in sorted(counts, key=human.natural)

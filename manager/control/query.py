@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from manager.state import View
-from pyswarm.api import Filter, TaskCounts
+from pyswarm.api import Filter, StackSize, TaskCounts
 from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -362,6 +363,11 @@ def _candidates(view: View, kind: Kind, filters: Sequence[Filter]) -> Sequence[O
 def counts(view: View, service: Service) -> TaskCounts:
     found = count_tasks(service, [*view.tasks_of_service(service.id)])
     return TaskCounts(running=found.running, desired=found.desired, completed=found.completed)
+
+
+def stack_sizes(services: Sequence[Object]) -> tuple[StackSize, ...]:
+    found = Counter(labels_of(each).get(STACK_LABEL, "") for each in services)
+    return tuple(StackSize(name=name, services=count) for name, count in sorted(found.items()))
 
 
 PAGE = 5_000

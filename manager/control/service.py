@@ -251,6 +251,10 @@ class Control:
         def listed(view: View) -> ListResponse:
             seen = self._access(view, peer).sees
             selected = [o for o in query.select(view, kind, filters) if seen(o) and not query.removed(o)]
+            if request.by_stack:
+                return ListResponse(
+                    stacks=query.stack_sizes(selected), revision=self._controller.state.revision
+                )
             part, following = query.page(selected, kind, request.after)
             counted = [o for o in part if isinstance(o, Service)] if request.counted else ()
             return ListResponse(

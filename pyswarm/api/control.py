@@ -82,6 +82,8 @@ class ListRequest(Message):
     if it exceeds the message size limit."""
     counted: bool = False
     """For services: also return `ListResponse.counts`."""
+    by_stack: bool = False
+    """For services: return `ListResponse.stacks` instead of the objects. Older managers ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,6 +93,12 @@ class TaskCounts(Message):
     running: int = 0
     desired: int = 0
     completed: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackSize(Message):
+    name: str
+    services: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,6 +117,7 @@ class ListResponse(Message):
     """Where the next page begins; "" at the end."""
     counts: tuple[TaskCounts, ...] = ()
     """The counts for each of `services`, if requested. A 0.1 manager sends none."""
+    stacks: tuple[StackSize, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -58,16 +58,18 @@ class Filter(_message.Message):
     def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class ListRequest(_message.Message):
-    __slots__ = ("kind", "filters", "after", "counted")
+    __slots__ = ("kind", "filters", "after", "counted", "by_stack")
     KIND_FIELD_NUMBER: _ClassVar[int]
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     COUNTED_FIELD_NUMBER: _ClassVar[int]
+    BY_STACK_FIELD_NUMBER: _ClassVar[int]
     kind: str
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: str
     counted: bool
-    def __init__(self, kind: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[str] = ..., counted: _Optional[bool] = ...) -> None: ...
+    by_stack: bool
+    def __init__(self, kind: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[str] = ..., counted: _Optional[bool] = ..., by_stack: _Optional[bool] = ...) -> None: ...
 
 class TaskCounts(_message.Message):
     __slots__ = ("running", "desired", "completed")
@@ -79,8 +81,16 @@ class TaskCounts(_message.Message):
     completed: int
     def __init__(self, running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ...) -> None: ...
 
+class StackSize(_message.Message):
+    __slots__ = ("name", "services")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    services: int
+    def __init__(self, name: _Optional[str] = ..., services: _Optional[int] = ...) -> None: ...
+
 class ListResponse(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "networks", "volumes", "secrets", "configs", "revision", "next", "counts")
+    __slots__ = ("services", "tasks", "nodes", "networks", "volumes", "secrets", "configs", "revision", "next", "counts", "stacks")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -91,6 +101,7 @@ class ListResponse(_message.Message):
     REVISION_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    STACKS_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Service]
     tasks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Task]
     nodes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Node]
@@ -101,7 +112,8 @@ class ListResponse(_message.Message):
     revision: int
     next: str
     counts: _containers.RepeatedCompositeFieldContainer[TaskCounts]
-    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.Service, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., revision: _Optional[int] = ..., next: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[TaskCounts, _Mapping]]] = ...) -> None: ...
+    stacks: _containers.RepeatedCompositeFieldContainer[StackSize]
+    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.Service, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., revision: _Optional[int] = ..., next: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[TaskCounts, _Mapping]]] = ..., stacks: _Optional[_Iterable[_Union[StackSize, _Mapping]]] = ...) -> None: ...
 
 class GetRequest(_message.Message):
     __slots__ = ("kind", "ref", "last_run")

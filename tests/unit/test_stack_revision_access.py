@@ -80,6 +80,8 @@ async def test_another_stacks_operator_sees_and_restores_nothing(shop):
         with pytest.raises(PermissionDenied):
             await shop.api.rollback_stack(RollbackStackRequest(stack="shop", number=1, dry_run=True), peer)
     (first,) = await stored(shop)
+    sizes = ListRequest(kind="service", by_stack=True)
+    assert [len((await shop.api.list(sizes, peer)).stacks) for peer in (bob, ROOT)] == [0, 1]
     with pytest.raises(Invalid, match="unknown kind"):
         await shop.api.get(GetRequest(kind="revision", ref=first.id), bob)
     with pytest.raises(Invalid, match="unknown kind"):
