@@ -18,6 +18,8 @@ rm -f /usr/sbin/policy-rc.d /etc/hostname /var/lib/dbus/machine-id
 : > /etc/machine-id
 echo '/dev/vda / ext4 defaults 0 1' > /etc/fstab
 echo 'UsePAM no' > /etc/ssh/sshd_config.d/guest.conf
+# QEMU loads the initrd from the host, and rebuilding it in a guest takes minutes.
+echo update_initramfs=no > /etc/initramfs-tools/update-initramfs.conf
 # Debian 13 has AppArmor profiles for a hundred desktop programs; compiling them would double the first boot.
 find /etc/apparmor.d -maxdepth 1 -type f ! -name buildah ! -name crun ! -name runc ! -name '*userns*' -delete
 systemctl enable systemd-networkd
