@@ -20,6 +20,7 @@ from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.image_prefetch import ImagePrefetch
 from manager.dispatcher.machines import SilentMachines
 from manager.dispatcher.records import still_down
 from manager.dispatcher.service import Dispatcher
@@ -166,6 +167,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             controller.observe(garbage.observe)
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             group.create_task(dispatcher.watch_heartbeats())
+            group.create_task(ImagePrefetch(controller, broker).run())
             group.create_task(SilentMachines(controller, answering).run())
             locks = Locks(asyncio.Lock)
             for part in (VolumeMover, VolumeReplicator, BackupScheduler):

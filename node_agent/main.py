@@ -15,6 +15,7 @@ import signal
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import astuple, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,7 @@ from node_agent.health.report import HealthMonitor
 from node_agent.health.usage import MachineUsage
 from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
+from node_agent.images.direct import DirectImages
 from node_agent.interfaces import Paths
 from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
@@ -150,6 +152,8 @@ class Agent:
             no_proxy=config.no_proxy,
         )
         self._images = Images(self._paths, access=access, clock=self._clock)
+        self._direct = Direct(config.certs, self._data_path, self._clock)
+        self._direct_images = DirectImages(self._direct)
         self._storage = Storage(self._paths, node, self._clock)
         self._network = NetworkManager(
             self._paths,
@@ -207,6 +211,7 @@ class Agent:
                 self._images_in_use,
                 self._worker.release_images,
                 self._paths.netns,
+                self._direct_images,
             ).handlers(),
             SandboxedBuilds(self._paths, self._images, self._network, self._clock).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
@@ -255,7 +260,7 @@ class Agent:
             changed=session.reconnect,
             clock=self._clock,
         )
-        self._images.fetch_from(session.fetch_image)
+        self._images.fetch_from(partial(self._direct_images.fetch, session.fetch_image))
         self._docker_relay = DockerRelay(self._paths.docker_relay, session.docker_socket)
         return session
 
@@ -392,7 +397,7 @@ class Agent:
                 self._storage.moves.freezer = self._new_freezer()
                 await self._storage.moves.freezer.recover()
                 await self._storage.moves.recover()
-                self._storage.moves.direct = Direct(self._config.certs, self._data_path, self._clock)
+                self._storage.moves.direct = self._direct
                 session = self._current_session = self._session()
                 parts: list[Part] = [
                     session.run,

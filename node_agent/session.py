@@ -375,12 +375,12 @@ class Session:
         raise Unavailable(self._reconnect_reason)
 
     async def fetch_image(
-        self, reference: str, have: Sequence[str] = ()
+        self, reference: str, have: Sequence[str] = (), token: str = ""
     ) -> AsyncGenerator[tuple[str, bytes]]:
         """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it, and
         Unavailable while no manager is connected."""
         stub, session = self._connection()
-        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have))
+        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have), token=token)
         # `stream` is typed as an iterator but returns a generator, which must be closed if the reader stops early.
         pieces = cast("AsyncGenerator[ImagePiece]", stub.stream("Dispatcher.FetchImage", request))
         async with aclosing(pieces):

@@ -1,75 +1,130 @@
-"""Relays images between nodes, so that a node without a registry gets a copy from a node that has the image.
+"""Finds a source for each node that needs an image and has no registry for it.
 
-The manager forwards the pieces as they arrive and buffers only a few, so the slower end sets the pace."""
+A node serves only a few transfers of an image at a time, and each node that has received it serves the next ones. The
+number of copies that the builder sends therefore grows with the logarithm of the number of nodes. Large transfers go
+straight from node to node. Otherwise the manager forwards the pieces as they arrive, and buffers only a few."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncGenerator
+from collections import Counter
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass, field
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
+from manager.volumes.copy import data_path_of, is_current
 from pyswarm.api import Demand, ImagePiece
-from pyswarm.api.node_commands import CopyImage
+from pyswarm.api.node_commands import CopyImage, SendImage
+from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.objects import Node, Task, TaskState
+from pyswarm.objects import Node, Service, Task, TaskState
 
-RELAYS = 8
-"""The most concurrent transfers through this manager. Further transfers wait."""
-DEPTH = 8
+RELAYS = 32
+"""The most concurrent transfers that this manager arranges. Further transfers wait."""
+PER_SOURCE = 2
+"""The most concurrent transfers of one image from one node."""
+PATIENCE = 60.0
+"""Seconds without any transfer of an image ending, after which a busy source is asked all the same."""
+DEPTH = 4
 """The number of 256 KiB pieces buffered per transfer."""
 MOST_ASKED = 10
-"""The most nodes that are asked for an image."""
+"""The most nodes that are asked for an image, besides those that have just received it."""
+
+
+@dataclass(slots=True)
+class _Spread:
+    """The transfers of one image, for as long as any node is fetching it."""
+
+    fetching: Counter[str] = field(default_factory=Counter[str])
+    sending: Counter[str] = field(default_factory=Counter[str])
+    received: list[str] = field(default_factory=list[str])
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set, and replaced, whenever a transfer ends."""
+
+    async def source(self, likely: Sequence[str], tried: Sequence[str]) -> str:
+        """Wait for a node that may have the image and is not busy with it. Returns "" if all have been tried."""
+        while True:
+            nodes = [id for id in (*likely, *self.received) if id not in tried and not self.fetching[id]]
+            free = [id for id in nodes if self.sending[id] < PER_SOURCE]
+            if free or not nodes or not await within(PATIENCE, self.ended.wait()):
+                return next(iter(free or nodes), "")
 
 
 class ImageRelay:
-    """Relays image transfers between the cluster's nodes."""
+    """Arranges image transfers between the cluster's nodes."""
 
     def __init__(self, controller: Controller, broker: LogBroker) -> None:
         self._controller = controller
         self._broker = broker
         self._turns = asyncio.Semaphore(RELAYS)
+        self._spreads: dict[tuple[str, str], _Spread] = {}
+        """By reference and architecture."""
 
     async def copy(
-        self, reference: str, node_id: str, have: tuple[str, ...] = ()
+        self, reference: str, node_id: str, have: tuple[str, ...] = (), token: str = ""
     ) -> AsyncGenerator[ImagePiece]:
-        """Yield the pieces of an image that a task on `node_id` needs, without the layers in `have`. Raises
-        PermissionDenied if no such task needs it, and NotFound if none of the likely nodes provides it."""
-        nodes = await self._controller.read(lambda view: holders(view, reference, node_id))
-        async with self._turns:
-            for holder in nodes:
-                began = False
+        """Yield the pieces of an image that a task on `node_id` needs, without the layers in `have`; none if they go
+        straight to the node, which `token` allows. Raises PermissionDenied if no such task needs the image, NotFound
+        if none of the likely nodes provides it, and Unavailable if the transfer breaks."""
+        likely = await self._controller.read(lambda view: holders(view, reference, node_id))
+        view = self._controller.state.view
+        key = reference, _architecture(view, node_id)
+        spread, tried, began = self._spreads.setdefault(key, _Spread()), list[str](), False
+        spread.received = [id for id in spread.received if id != node_id]
+        spread.fetching[node_id] += 1
+        try:
+            while source := await spread.source(likely, tried):
+                tried.append(source)
+                request: CopyImage | SendImage = CopyImage(reference=reference, have=have)
+                if is_current(view, source):
+                    at, arriving = data_path_of(view, node_id), source in spread.received
+                    request = SendImage(
+                        reference=reference, have=have, to=node_id, at=at, token=token, arriving=arriving
+                    )
+                spread.sending[source] += 1
                 try:
-                    async with contextlib.aclosing(
-                        self._from(holder, CopyImage(reference=reference, have=have))
-                    ) as pieces:
+                    async with contextlib.aclosing(self._from(source, request)) as pieces:
                         async for piece in pieces:
                             began = True
-                            yield piece
+                            if piece is not None:
+                                yield piece
+                    spread.received.append(node_id)
                     return
-                except PyswarmError:
+                except PyswarmError as error:
                     if began:
-                        raise
+                        raise Unavailable(str(error)) from error
+                finally:
+                    spread.sending[source] -= 1
+                    spread.ended.set()
+                    spread.ended = asyncio.Event()
+        finally:
+            spread.fetching[node_id] -= 1
+            if not spread.fetching.total():
+                del self._spreads[key]
         raise NotFound(f"no other node has the image {reference}")
 
-    async def _from(self, holder: str, request: CopyImage) -> AsyncGenerator[ImagePiece]:
-        command = request.command(holder, eof=False)
-        async with self._broker.ask(holder, Demand(id="", command=command), DEPTH) as conversation:
+    async def _from(self, source: str, request: CopyImage | SendImage) -> AsyncGenerator[ImagePiece | None]:
+        """Yield the pieces that a node responds with, and None when it begins a direct transfer."""
+        demand = Demand(id="", command=request.command(source, eof=False))
+        async with self._turns, self._broker.ask(source, demand, DEPTH) as conversation:
             async for answer in conversation.answers():
                 reply = answer.reply
                 if reply is None:
                     continue
                 if reply.kind == "data":
                     yield ImagePiece(file=reply.text, data=reply.data)
+                elif reply.kind == "progress":
+                    yield None
                 elif reply.kind == "result":
                     return
                 elif reply.kind == "error":
                     raise NotFound(reply.text)
-            raise Unavailable(f"the connection to node {holder} was lost")
+            raise Unavailable(f"the connection to node {source} was lost")
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:
@@ -77,7 +132,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     for the same services; nodes that ran it before; and the other managers, which may have been leaders. Pure."""
     own = view.tasks_of_node(node_id)
     tasks = [*own, *preflight_successors(view, own), *_coming(view, node_id)]
-    needing = [task for task in tasks if reference in images_of(task)]
+    needing = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
     if not needing:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
     users: set[str] = set()
@@ -104,6 +159,12 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     # The digest of an index stands for another image on each architecture. But a node may have built one for another.
     able.sort(key=lambda id: _architecture(view, id) != _architecture(view, node_id))
     return able[:MOST_ASKED]
+
+
+def _next_image(view: View, task: Task) -> str:
+    """Return the image that will replace a running task's in an update."""
+    service = view.get(Service, task.service_id) if task.status.state == TaskState.RUNNING else None
+    return service.spec.task.container.image if service is not None else ""
 
 
 def _architecture(view: View, node_id: str) -> str:

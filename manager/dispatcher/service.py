@@ -485,7 +485,7 @@ class Dispatcher:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
         async with contextlib.aclosing(
-            self._relay.copy(request.reference, peer.node_id, request.have)
+            self._relay.copy(request.reference, peer.node_id, request.have, request.token)
         ) as pieces:
             async for piece in pieces:
                 yield piece

@@ -14,16 +14,21 @@ from typing import Any
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.images.builder import ImageMetadata
+from node_agent.images.direct import DirectImages
 from node_agent.images.listing import ImageSummary
 from node_agent.images.lookup import Pin
 from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.transfer import CHUNK
+from node_agent.volumes.peer_transfer import Target
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
+
+DIRECT_FROM = 8 * 1024 * 1024
+"""Fewer bytes than this go to another node through the manager, whose connections are already open."""
 
 
 class ImageCommands:
@@ -34,6 +39,7 @@ class ImageCommands:
         in_use: Callable[[], list[str]],
         release: Callable[[], Awaitable[None]],
         netns: Callable[[str], Path],
+        direct: DirectImages | None = None,
     ) -> None:
         """`scratch` is the directory for archives in transit. `in_use` returns the images that assigned tasks need.
         `release` unmounts the images that no task uses. `netns` returns the path of a task's network namespace."""
@@ -42,6 +48,7 @@ class ImageCommands:
         self._in_use = in_use
         self._release = release
         self._netns = netns
+        self._direct = direct
 
     def handlers(self) -> Handlers:
         return {
@@ -61,6 +68,7 @@ class ImageCommands:
             **on(ask.CheckLogin, self._login),
             **on(ask.BuildImage, self._build),
             **on(ask.CopyImage, self._copy),
+            **on(ask.SendImage, self._send),
             **on(ask.SaveImages, self._save),
             **on(ask.LoadImages, self._load),
             **on(ask.ImportImage, self._import),
@@ -187,6 +195,21 @@ class ImageCommands:
             async for name, data in copy:
                 await exchange.send(data, name)
         return {}
+
+    async def _send(self, asked: ask.SendImage, exchange: Exchange) -> ask.Nothing:
+        if asked.arriving:
+            await self._images.arrival(asked.reference)
+        have = frozenset(asked.have)
+        large = self._images.export_size(asked.reference, have) >= DIRECT_FROM
+        if large and asked.token and asked.at and self._direct is not None:
+            connection = await self._direct.connect(Target(node=asked.to, at=asked.at), asked.token)
+            if connection is not None:
+                with connection:
+                    exchange.say(f"sending to {asked.at}")
+                    async with aclosing(self._images.export(asked.reference, have)) as copy:
+                        await self._direct.send(connection, copy)
+                return {}
+        return await self._copy(ask.CopyImage(reference=asked.reference, have=asked.have), exchange)
 
     async def _save(self, asked: ask.SaveImages, exchange: Exchange) -> ask.Nothing:
         async with self._work("save-") as work:

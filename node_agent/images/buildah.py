@@ -36,7 +36,7 @@ class Images:
         library = self._library = Library(paths, access or RegistryAccess(), clock or SystemClock())
         self.access = library.access
         self._holders, self._pulls = Holders(library), Pulls(library)
-        self.ensure, self.pull = self._pulls.ensure, self._pulls.pull
+        self.ensure, self.pull, self.arrival = self._pulls.ensure, self._pulls.pull, self._pulls.arrival
         self.mount, self.release = self._holders.mount, self._holders.release
         lookups = Lookups(library)
         self.resolve, self.described, self.built_here = lookups.resolve, lookups.described, lookups.built_here
@@ -52,7 +52,8 @@ class Images:
         self.build, self.commit, self.take = builder.build, builder.commit, builder.take
         archives = Archives(library)
         self.save, self.load = archives.save, archives.load
-        self.push, self.export = Pushes(library).push, Copies(library).export
+        copies = Copies(library)
+        self.push, self.export, self.export_size = Pushes(library).push, copies.export, copies.size
 
     def fetch_from(self, fetch: Fetch) -> None:
         """Set the function that fetches images from other nodes."""

@@ -7,13 +7,14 @@ import base64
 import gzip
 import json
 import os
+import stat
 from collections.abc import AsyncGenerator, Collection, Generator, Iterator
 from contextlib import closing
-from pathlib import Path
+from functools import cache
 
 from node_agent.images.library import Library
 from node_agent.images.store import Layer
-from node_agent.images.transfer import CHUNK, PROOF, Piece, directory_files
+from node_agent.images.transfer import CHUNK, PROOF, Piece, directory_files, partial_layers
 from pyswarm.errors import Fatal
 
 _FILE_ENTRY = 1
@@ -24,20 +25,26 @@ class Copies:
     def __init__(self, library: Library) -> None:
         self._library = library
 
+    def size(self, reference: str, have: Collection[str]) -> int:
+        """Return the size of the layers whose digests are not in `have`. Raises NotFound."""
+        layers = self._library.store.layers_of(self._library.get(reference))
+        return sum(layer.size for layer in layers if layer.digest not in have)
+
     async def export(self, reference: str, have: Collection[str] = ()) -> AsyncGenerator[Piece]:
-        """Yield a copy of an image in pieces, without the layers whose digests are in `have`.
+        """Yield a copy of an image in pieces, without the layers and beginnings of layers that `have` names.
 
         Raises NotFound if the image is not on this node."""
         store, image = self._library.store, self._library.get(reference)
-        layers = store.layers_of(image)
+        layers, offsets = store.layers_of(image), partial_layers(have)
         for number, manifest in enumerate(store.manifests(image).values()):
             yield f"{PROOF}{number}", manifest
         for name, data in directory_files(store.config_bytes(image), layers).items():
             for start in range(0, len(data), CHUNK):
                 yield name, data[start : start + CHUNK]
         for layer in {layer.digest: layer for layer in layers if layer.digest not in have}.values():
-            name, chunks = layer.digest.removeprefix("sha256:"), _chunks(layer)
-            yield name, b""
+            offset = min(offsets.get(layer.digest, 0), layer.size)
+            name, chunks = layer.digest.removeprefix("sha256:"), _chunks(layer, offset)
+            yield f"{name}@{offset}" if offset else name, b""
             try:
                 while data := await asyncio.to_thread(next, chunks, b""):
                     yield name, data
@@ -45,12 +52,13 @@ class Copies:
                 raise Fatal(f"cannot read layer {layer.digest} of image {reference}: {error}") from error
 
 
-def _chunks(layer: Layer) -> Iterator[bytes]:
-    """Yield a layer's archive in chunks of CHUNK bytes."""
+def _chunks(layer: Layer, skipped: int) -> Iterator[bytes]:
+    """Yield a layer's archive after its first `skipped` bytes, in chunks of CHUNK bytes."""
     buffer = bytearray()
     with closing(_archive(layer)) as parts:
         for part in parts:
-            buffer += part
+            buffer += part[skipped:]
+            skipped = max(0, skipped - len(part))
             while len(buffer) >= CHUNK:
                 yield bytes(buffer[:CHUNK])
                 del buffer[:CHUNK]
@@ -61,15 +69,17 @@ def _archive(layer: Layer) -> Generator[bytes]:
     """Yield the exact bytes of the archive that a layer was unpacked from.
 
     The store keeps everything but the files' contents in tar-split format: one JSON object per line."""
-    root = layer.directory.resolve()
+    root = f"{layer.directory.resolve()}/"
+    real_directory = cache(os.path.realpath)
     with gzip.open(layer.tar_split) as entries:
         for entry in map(json.loads, entries):
             if entry["type"] != _FILE_ENTRY:
                 yield base64.b64decode(entry.get("payload") or "")
             elif entry.get("size"):
                 name = entry.get("name") or os.fsdecode(base64.b64decode(entry["name_raw"]))
-                path = Path(os.path.realpath(root / name.lstrip("/")))
-                if not path.is_relative_to(root) or not path.is_file():
+                directory, _, base = f"{root}{name}".rpartition("/")
+                path = f"{real_directory(directory)}/{base}"
+                if not path.startswith(root) or not stat.S_ISREG(os.lstat(path).st_mode):
                     raise ValueError(f"{name} is not a file of the layer")
-                with path.open("rb") as file:
+                with open(path, "rb", buffering=0) as file:
                     yield from iter(lambda file=file: file.read(CHUNK), b"")

@@ -17,7 +17,7 @@ from node_agent.images.manifests import members_of, proven
 from node_agent.images.platforms import node_architecture
 from node_agent.images.program import Progress
 from node_agent.images.store import StoredImage
-from node_agent.images.transfer import Piece, receive
+from node_agent.images.transfer import Download, Piece
 from node_agent.interfaces import ImageConfig
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
@@ -25,6 +25,8 @@ from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _MOST_LAYERS_NAMED = 2_000
+_MOST_FAILURES, _PAUSE = 15, 1.0
+"""A transfer is given up after this many attempts in a row that bring nothing, this many seconds apart."""
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
 """The policies under which an image in the store is not pulled again."""
@@ -177,12 +179,8 @@ class Pulls:
     async def _fetch(self, reference: str) -> None:
         """Fetch an image from another node by its digest, and give it the requested name."""
         wanted = parse(reference)
-        if self.fetch is None:
-            raise Unavailable("this node is not connected to a manager")
-        have = self._library.store.layer_digests()[:_MOST_LAYERS_NAMED]
         with self._library.buildah.scratch("fetch") as work:
-            async with aclosing(self.fetch(reference, have)) as arriving:
-                manifests = await receive(arriving, work, partial(_check_platform, wanted.digest))
+            manifests = await self._download(reference, Download(work))
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:
             proofs = proven(wanted.digest, image_id, manifests)
@@ -193,6 +191,28 @@ class Pulls:
             raise
         await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
         self._library.origins.note(image_id, wanted.repository, wanted.digest)
+
+    async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
+        """Receive an image's files and return its manifests. A transfer that has begun continues after it breaks."""
+        check, most, failures = partial(_check_platform, parse(reference).digest), 0, 0
+        while True:
+            if self.fetch is None:
+                raise Unavailable("this node is not connected to a manager")
+            have = [*self._library.store.layer_digests()[:_MOST_LAYERS_NAMED], *download.have()]
+            try:
+                async with aclosing(self.fetch(reference, have)) as arriving:
+                    return await download.receive(arriving, check)
+            except Unavailable:
+                failures = 0 if download.size > most else failures + 1
+                most = max(most, download.size)
+                if failures >= (_MOST_FAILURES if most else 2):  # a second attempt avoids a direct connection
+                    raise
+            await asyncio.sleep(_PAUSE if most and failures else 0)
+
+    async def arrival(self, reference: str) -> None:
+        """Wait for the end of this image's transfer from another node, if one is in progress. Raises its error."""
+        if f"fetch {reference}" in self._pulls.keys:
+            await self._fetch_once(reference)
 
     def pull_times(self) -> dict[str, float]:
         try:

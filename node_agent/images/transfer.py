@@ -7,6 +7,8 @@ the digest of that configuration, which lists the digest of every unpacked layer
 The receiver keeps the manifests, so that it finds the image by that digest and can pass it on.
 
 The receiver names the layers that it has, and the sender leaves those out. A node older than 0.3.0 sends them all.
+After a broken transfer it also names the layers that it has in part, as `DIGEST@SIZE`. A sender that continues such a
+layer begins it with a piece named `HEX@SIZE`; any other first piece starts its file from the beginning.
 """
 
 from __future__ import annotations
@@ -30,7 +32,8 @@ PROOF = "proof-"
 """The prefix of the names of the original manifests."""
 _DOCKER = "application/vnd.docker."
 MOST_FILES = 1_000
-_FILE = re.compile(r"(?:[0-9a-f]{64}|manifest\.json|version|proof-[0-9]{1,3})\Z")
+_FILE = re.compile(r"[0-9a-f]{64}(?:@([0-9]{1,15}))?|manifest\.json|version|proof-[0-9]{1,3}")
+_PARTIAL = re.compile(r"(sha256:[0-9a-f]{64})@([0-9]{1,15})")
 
 
 def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, bytes]:
@@ -57,37 +60,64 @@ def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, byte
     }
 
 
-async def receive(
-    arriving: AsyncIterator[Piece], target: Path, check: Callable[[Mapping[str, bytes]], None]
-) -> Mapping[str, bytes]:
-    """Write the files of a copy into `target` and return the manifests by their digests.
+def partial_layers(have: Iterable[str]) -> Mapping[str, int]:
+    """Return how many bytes a receiver has of each layer that it has in part."""
+    return {found[1]: int(found[2]) for each in have if (found := _PARTIAL.fullmatch(each))}
 
-    `check` is given the manifests before any file is written, and may raise. Raises Invalid for unexpected files."""
-    proofs: dict[str, bytes] = {}
-    seen: set[str] = set()
-    checked = False
-    async for name, data in arriving:
-        if not _FILE.match(name):
-            raise Invalid(f"an image's copy has no file {name!r}")
-        seen.add(name)
-        if len(seen) > MOST_FILES:
-            raise Invalid("an image's copy cannot have more than a thousand files")
-        if name.startswith(PROOF):
-            proofs[name] = proofs.get(name, b"") + data
-            if len(proofs[name]) > MANIFEST_LIMIT:
-                raise Invalid("the image's manifest is too long")
-            continue
-        if not checked:
-            check(_by_digest(proofs.values()))
-            checked = True
-        await asyncio.to_thread(_append, target / name, data)
-    return _by_digest(proofs.values())
+
+class Download:
+    """The files of a copy as they arrive in a directory, over one or more attempts."""
+
+    def __init__(self, target: Path) -> None:
+        self._target = target
+        self._sizes: dict[str, int] = {}
+
+    @property
+    def size(self) -> int:
+        """The number of bytes that have arrived."""
+        return sum(self._sizes.values())
+
+    def have(self) -> Sequence[str]:
+        """Return the entries that tell the next sender where to continue."""
+        return [f"sha256:{name}@{size}" for name, size in self._sizes.items() if len(name) == 64 and size]
+
+    async def receive(
+        self, arriving: AsyncIterator[Piece], check: Callable[[Mapping[str, bytes]], None]
+    ) -> Mapping[str, bytes]:
+        """Write the files of one attempt, and return the manifests by their digests.
+
+        `check` is given the manifests before any file is written, and may raise. Other files raise Invalid."""
+        proofs: dict[str, bytes] = {}
+        begun: set[str] = set()
+        async for name, data in arriving:
+            found = _FILE.fullmatch(name)
+            if found is None:
+                raise Invalid(f"an image's copy has no file {name!r}")
+            if len(proofs) + len(self._sizes) > MOST_FILES:
+                raise Invalid("an image's copy cannot have more than a thousand files")
+            if name.startswith(PROOF):
+                proofs[name] = proofs.get(name, b"") + data
+                if len(proofs[name]) > MANIFEST_LIMIT:
+                    raise Invalid("the image's manifest is too long")
+                continue
+            if not begun:
+                check(_by_digest(proofs.values()))
+            name = name.partition("@")[0]
+            offset = self._sizes[name] if name in begun else int(found[1] or 0)
+            if offset > self._sizes.get(name, 0):
+                raise Invalid(f"the image's file {name} continues after bytes that have not arrived")
+            begun.add(name)
+            await asyncio.to_thread(_write, self._target / name, offset, data)
+            self._sizes[name] = offset + len(data)
+        return _by_digest(proofs.values())
 
 
 def _by_digest(manifests: Iterable[bytes]) -> Mapping[str, bytes]:
     return {f"sha256:{hashlib.sha256(data).hexdigest()}": data for data in manifests}
 
 
-def _append(path: Path, data: bytes) -> None:
+def _write(path: Path, offset: int, data: bytes) -> None:
     with path.open("ab") as file:
+        if file.tell() != offset:
+            file.truncate(offset)
         file.write(data)

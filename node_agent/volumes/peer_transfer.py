@@ -19,7 +19,7 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from io import FileIO
 from pathlib import Path
 
@@ -38,6 +38,8 @@ EARLY = 3.0
 """Seconds that a sender may arrive before its transfer is expected: the manager instructs both nodes at once."""
 MOST = 16
 """Maximum number of concurrent connections."""
+ANY_NODE = "*"
+"""Stands for every node of the cluster, in an expected transfer whose `number` is a secret."""
 _BLOCK = 256 * 1024
 _PIPE = 1 << 20
 _SET_PIPE_SIZE = 1031
@@ -107,7 +109,7 @@ class Direct:
             listener = socket.create_server((address, port), family=family)
         except OSError as error:
             log.warning(
-                "volume transfers will go through the managers: cannot listen on %s: %s",
+                "volume and image transfers will go through the managers: cannot listen on %s: %s",
                 (address, port),
                 error,
             )
@@ -126,6 +128,8 @@ class Direct:
             log.info("a connection for a volume was refused: %s", error)
             caller.close()
             return
+        if (from_any := replace(coming, node=ANY_NODE)) in self._expected:
+            coming = from_any
         with ExitStack() as refuse:
             refuse.callback(connection.close)
             await within(EARLY, self._until_expected(coming))
@@ -188,7 +192,7 @@ class Direct:
         try:
             return await asyncio.to_thread(self._connect, to, name, number)
         except (OSError, ValueError) as error:
-            log.info("volume %s is transferred through the managers: %s: %s", name, to.at, error)
+            log.info("%s is transferred through the managers: %s: %s", name, to.at, error)
             self._unreached[to.at] = self._clock.monotonic()
             return None
 

@@ -138,7 +138,9 @@ class FetchImageRequest(Message):
     reference: str
     """The image reference as in the task, with its digest."""
     have: tuple[str, ...] = ()
-    """Digests of uncompressed layers that the node already has."""
+    """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes."""
+    token: str = ""
+    """If set, the node accepts a direct connection from a node that names this token."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -333,6 +333,21 @@ class CopyImage(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SendImage(NodeRequest[Nothing]):
+    """Send an image straight to another node, after a line of progress, or else as CopyImage does. Since 0.3.0."""
+
+    verb = "image.send"
+    reference: str
+    have: tuple[str, ...] = ()
+    to: str = ""
+    """The id of the node, which listens `at` this address and port for this `token`."""
+    at: str = ""
+    token: str = ""
+    arriving: bool = False
+    """Whether this node has just received the image, and may still be unpacking it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SaveImages(NodeRequest[Nothing]):
     """Stream the images as one Docker archive."""
 

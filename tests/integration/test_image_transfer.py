@@ -6,15 +6,21 @@ import asyncio
 import os
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
 
 import pytest
 
 from node_agent.images.buildah import Images
+from node_agent.images.direct import DirectImages
 from node_agent.images.pull import Fetch
 from node_agent.images.transfer import Piece
-from pyswarm.api.node_commands import BuildImage
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.api.node_commands import BuildImage, SendImage
+from pyswarm.errors import Invalid, NotFound, Unavailable
+from pyswarm.remote.node_client import named_pieces
 from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, registry
+from tests.integration.test_volume_direct import Pair
+from tests.unit.node_link import NodeLink
 
 __all__ = ["images", "lab", "registry"]
 pytestmark = pytest.mark.root
@@ -137,3 +143,57 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
         )
         assert not (root / "data" / "greeting").exists() and (root / "bin" / "busybox").exists()
     assert sent[0] > 1_000_000 and sent[1] < 50_000
+
+
+@pytest.mark.parametrize("continues", [True, False], ids=["current sender", "sender before 0.3.0"])
+async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: bool) -> None:
+    text = "FROM scratch\nCOPY busybox /one\nCOPY busybox /two\n"
+    image_id = await images.build(
+        BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("a",)), print
+    )
+    size, sent = images.export_size("a", ()), list[int]()
+
+    async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        sent.append(0)
+        async for name, data in images.export(reference, have if continues else ()):
+            if len(sent) < 3 and sent[-1] > size / 3:
+                raise Unavailable("broke off")
+            sent[-1] += len(data)
+            yield name, data
+
+    async with another(lab, 2, fetch) as second:
+        assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
+    assert len(sent) == 3
+    assert sum(sent) < size + 10_000 if continues else sent[-1] > size
+
+
+@pytest.mark.parametrize("fault", ["", "unreachable", "breaks"])
+async def test_a_large_image_goes_straight_to_the_node_or_else_through_the_manager(
+    lab: Lab, images: Images, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node_agent.commands.images.DIRECT_FROM", 1_000_000)
+    request = BuildImage(
+        context=str(lab.context), dockerfile_inline="FROM scratch\nCOPY busybox /", tags=("a",)
+    )
+    image_id, pair, export = await images.build(request, print), Pair(tmp_path), images.export
+    link = NodeLink(images, lab.directory / "scratch", DirectImages(pair.ends["one"]))
+
+    async def breaking(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        images.export, sent = export, 0
+        async for name, data in export(reference, have):
+            if (sent := sent + len(data)) > 1_000_000:
+                raise Unavailable("broke off")
+            yield name, data
+
+    def relay(reference: str, have: Sequence[str], token: str) -> AsyncGenerator[Piece]:
+        to = "three" if fault == "unreachable" else "two"
+        asked = SendImage(
+            reference=reference, have=tuple(have), to=to, at=f"127.0.0.1:{pair.port}", token=token
+        )
+        return named_pieces(link.client, asked)
+
+    if fault == "breaks":
+        images.export = breaking
+    async with another(lab, 2, partial(DirectImages(pair.ends["two"]).fetch, relay)) as second:
+        assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
+    assert (link.bytes > 500_000) if fault else (link.bytes == 0)

@@ -9,15 +9,16 @@ from typing import Any
 
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.run import Commands
+from node_agent.images.direct import DirectImages
 from pyswarm.api import NodeCommand, NodeReply
 
 
 class NodeLink:
-    def __init__(self, images: Any, scratch: Path) -> None:
+    def __init__(self, images: Any, scratch: Path, direct: DirectImages | None = None) -> None:
         async def release() -> None:
             pass
 
-        self._commands = Commands(ImageCommands(images, scratch, list, release, Path).handlers())
+        self._commands = Commands(ImageCommands(images, scratch, list, release, Path, direct).handlers())
         self.client: Any = self
         self.bytes = 0
         self.breaks_after: int | None = None

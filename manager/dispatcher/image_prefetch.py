@@ -1,0 +1,89 @@
+"""Sends a service's new image to all of its nodes as soon as the service changes.
+
+A rolling update prepares one task after the other, so without this each node would start its transfer only when the
+previous node is done. A failure is of no consequence: the new task tries again, and reports the error."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.state import Changed, View
+from pyswarm.api import Demand
+from pyswarm.api.node_commands import EnsureImage
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Service, TaskState
+
+log = logging.getLogger(__name__)
+
+AT_ONCE = 64
+"""The most nodes that fetch ahead at the same time."""
+
+
+class ImagePrefetch:
+    def __init__(self, controller: Controller, broker: LogBroker) -> None:
+        self._controller = controller
+        self._broker = broker
+        self._waiting: dict[tuple[str, str], None] = {}
+        """Pairs of a service id and a node id, in order."""
+        self._news = asyncio.Event()
+
+    async def run(self) -> None:
+        """Runs for as long as this manager is the leader."""
+        self._controller.observe(self._observe)
+        turns = asyncio.Semaphore(AT_ONCE)
+        async with asyncio.TaskGroup() as group:
+            while await self._news.wait():
+                self._news.clear()
+                while self._waiting:
+                    await turns.acquire()
+                    del self._waiting[pair := next(iter(self._waiting))]
+                    group.create_task(self._fetch(*pair)).add_done_callback(lambda _: turns.release())
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        for changed in changes:
+            for node_id in nodes_to_prefetch(self._controller.state.view, changed):
+                if self._broker.connected(node_id):
+                    self._waiting[changed.obj.id, node_id] = None
+                    self._news.set()
+
+    async def _fetch(self, service_id: str, node_id: str) -> None:
+        service = self._controller.state.view.get(Service, service_id)
+        if service is None or not _can_prefetch(service):
+            return
+        task = service.spec.task
+        asked = EnsureImage(
+            reference=task.container.image, policy=task.container.pull_policy, auth=task.registry_auth
+        )
+        try:
+            async with self._broker.ask(
+                node_id, Demand(id="", command=asked.command(node_id))
+            ) as conversation:
+                async for answer in conversation.answers():
+                    if answer.reply is not None and answer.reply.kind in ("result", "error"):
+                        return
+        except PyswarmError as error:
+            log.debug("node %s did not fetch %s ahead: %s", node_id, asked.reference, error)
+
+
+def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
+    """Return the nodes that run a service whose image has just changed, and have no task with the new one. Pure."""
+    before, after = changed.before, changed.after
+    if not isinstance(before, Service) or not isinstance(after, Service) or not _can_prefetch(after):
+        return ()
+    image = after.spec.task.container.image
+    if image == before.spec.task.container.image:
+        return ()
+    tasks = [task for task in view.tasks_of_service(after.id) if task.desired_state <= TaskState.RUNNING]
+    running = {task.node_id for task in tasks if task.status.state == TaskState.RUNNING}
+    return sorted(running - {task.node_id for task in tasks if task.spec.container.image == image})
+
+
+def _can_prefetch(service: Service) -> bool:
+    """Only a digest is sure to name the same image when the task starts."""
+    container = service.spec.task.container
+    return "@" in container.image and container.pull_policy != "never"

@@ -1,0 +1,118 @@
+"""Transfer images straight from node to node, over the mutual TLS connections that volumes use.
+
+The receiver listens, and gives the manager a random token. The manager passes it to the node that it chooses as the
+source, which connects and names the token. If that node cannot connect, it sends through the manager instead."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import socket
+import ssl
+import struct
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import aclosing, suppress
+from typing import TypeVar
+
+from node_agent.images.transfer import CHUNK, Piece
+from node_agent.volumes.peer_transfer import ANY_NODE, MOST, Direct, ExpectedTransfer, Target
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.errors import PyswarmError, Unavailable
+
+T = TypeVar("T")
+Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]
+"""Like `node_agent.images.pull.Fetch`, with the token for a direct connection, or "" to ask for none."""
+
+_NAME = "an image"
+_HEADER = struct.Struct("!BI")
+"""The lengths of a piece's name and data. An empty name ends the transfer, which the receiver acknowledges."""
+_LARGEST_PIECE = 16 * CHUNK
+
+
+class DirectImages:
+    """This node's end of direct image transfers."""
+
+    def __init__(self, direct: Direct) -> None:
+        self._direct = direct
+        self._threads = ThreadPoolExecutor(4 * MOST, "image")
+        self._broken: set[str] = set()
+        """The references whose last direct transfer broke. The next attempt goes through the manager."""
+
+    async def fetch(self, relay: Relay, reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        """Yield the pieces of an image, by whichever way they come."""
+        token = secrets.token_hex(16)
+        offered = "" if reference in self._broken else token
+        self._broken.discard(reference)
+        async with aclosing(relay(reference, have, offered)) as relayed:
+            async with (
+                self._direct.expect(ExpectedTransfer(node=ANY_NODE, name=_NAME, number=token)) as arrival,
+                run_concurrently(anext(relayed, None)) as (first,),
+            ):
+                await until_first(first, arrival)
+                if arrival.done():
+                    self._broken.add(reference)
+                    while piece := await self._on(arrival.result(), _receive):
+                        yield piece
+                    self._broken.discard(reference)
+                    with suppress(
+                        PyswarmError
+                    ):  # the manager notes this node as a source, and ends the stream
+                        await first
+                    return
+            if (piece := first.result()) is not None:
+                yield piece
+                async for piece in relayed:
+                    yield piece
+
+    async def connect(self, to: Target, token: str) -> ssl.SSLSocket | None:
+        """Connect to a node that expects an image. Returns None if it is unreachable."""
+        return await self._direct.reach(to, _NAME, token)
+
+    async def send(self, connection: ssl.SSLSocket, pieces: AsyncIterator[Piece]) -> None:
+        """Send an image. Raises Unavailable if the connection breaks."""
+        async for name, data in pieces:
+            frame = _HEADER.pack(len(name), len(data)) + name.encode() + data
+            await self._on(connection, lambda connection, frame=frame: connection.sendall(frame))
+        await self._on(connection, _finish)
+
+    async def _on(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
+        """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
+        doing = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
+        try:
+            return await asyncio.shield(doing)
+        except (OSError, ValueError) as error:
+            raise Unavailable(f"the connection between the nodes was lost: {error}") from None
+        finally:
+            if not doing.done():
+                with suppress(OSError):
+                    socket.socket.shutdown(
+                        connection, socket.SHUT_RDWR
+                    )  # SSLSocket's would continue without TLS
+                await asyncio.gather(doing, return_exceptions=True)
+
+
+def _finish(connection: ssl.SSLSocket) -> None:
+    connection.sendall(_HEADER.pack(0, 0))
+    _exactly(connection, 1)
+
+
+def _receive(connection: ssl.SSLSocket) -> Piece | None:
+    name, size = _HEADER.unpack(_exactly(connection, _HEADER.size))
+    if not name:
+        connection.sendall(b"\n")
+        return None
+    if size > _LARGEST_PIECE:
+        raise ValueError("a piece is too long")
+    return _exactly(connection, name).decode(), _exactly(connection, size)
+
+
+def _exactly(connection: ssl.SSLSocket, size: int) -> bytes:
+    data = bytearray(size)
+    rest = memoryview(data)
+    while rest:
+        count = connection.recv_into(rest)
+        if not count:
+            raise ConnectionError("it ended early")
+        rest = rest[count:]
+    return bytes(data)
