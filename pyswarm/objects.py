@@ -6,7 +6,7 @@ state of a task only move forward."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field
 from enum import IntEnum
 from functools import cache
@@ -1148,6 +1148,20 @@ class IngressPort(Message):
     service_id: str
     port: PortConfig
     targets: tuple[IngressTarget, ...] = ()
+    more_ports: tuple[PortConfig, ...] = ()
+    """Further ports with the same targets. A service with many ports has one entry, so that the table does not grow
+    with ports times tasks. Agents before 0.3.0 are sent `single_ports`."""
+
+
+def single_ports(table: Iterable[IngressPort]) -> tuple[IngressPort, ...]:
+    """Return a table of ingress ports with one entry per port."""
+    return tuple(
+        IngressPort(service_id=entry.service_id, port=port, targets=entry.targets)
+        if entry.more_ports
+        else entry
+        for entry in table
+        for port in (entry.port, *entry.more_ports)
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

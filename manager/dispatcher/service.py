@@ -24,9 +24,11 @@ from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
 from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import mark_down, mark_left, mark_restarting, redescribe, register, report
+from manager.dispatcher.tables import with_single_ports
 from manager.dispatcher.usage_history import Figures
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
+from manager.volumes.copy import is_current
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -367,17 +369,19 @@ class Dispatcher:
 
         sequence = 0
         try:
-            yield self._opened(await self._controller.read(opening))
+            yield self._opened(await self._controller.read(opening), peer.node_id)
             while (delta := await deltas.get()) is not None:
                 sequence += 1
-                yield replace(self._opened(delta), complete=False, sequence=sequence)
+                yield replace(self._opened(delta, peer.node_id), complete=False, sequence=sequence)
         finally:
             if self._streams.get(peer.node_id) is deltas:
                 del self._streams[peer.node_id]
                 self._tracker.close(peer.node_id)
 
-    def _opened(self, assignments: Assignments) -> Assignments:
-        """Return the assignments with their secrets decrypted, for the node that may read them."""
+    def _opened(self, assignments: Assignments, node_id: str) -> Assignments:
+        """Return the assignments with their secrets decrypted, in a form that the node's agent can read."""
+        if not is_current(self._controller.state.view, node_id):
+            assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
             assignments = replace(assignments, proxy=unsealed(assignments.proxy, self._unseal))
         if not assignments.secrets:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from manager.dispatcher.members import (
     ingress_network,
@@ -17,6 +18,7 @@ from manager.dispatcher.members import (
 from manager.dispatcher.proxy_table import ProxyTracker
 from manager.state import View
 from pyswarm.objects import (
+    Assignments,
     IngressChange,
     IngressPort,
     IngressTarget,
@@ -30,8 +32,12 @@ from pyswarm.objects import (
     Task,
     TunnelEnd,
     ingress_order,
+    single_ports,
 )
 from pyswarm.specs import PortConfig
+
+MOST_SINGLE_PORTS = 16
+"""A service with more ingress ports has one entry for all of them."""
 
 
 class MemberTable:
@@ -227,12 +233,16 @@ class IngressTable:
             target = ingress_target(view, task, self.network_id) if task is not None else None
             moved = targets.update(task_id, target) or moved
         known = self._ports.get(service_id, ())
-        if not moved and tuple(entry.port for entry in known) == ports:
+        same = tuple(port for entry in known for port in (entry.port, *entry.more_ports)) == ports
+        if same and not moved:
             return False
         behind = targets.all()
-        self._ports[service_id] = tuple(
-            IngressPort(service_id=service_id, port=port, targets=behind) for port in ports
-        )
+        if len(ports) > MOST_SINGLE_PORTS:
+            more = known[0].more_ports if same else ports[1:]  # the same tuple is not encoded again
+            entries = [IngressPort(service_id=service_id, port=ports[0], more_ports=more, targets=behind)]
+        else:
+            entries = [IngressPort(service_id=service_id, port=port, targets=behind) for port in ports]
+        self._ports[service_id] = tuple(entries)
         return True
 
     def __bool__(self) -> bool:
@@ -246,6 +256,24 @@ class IngressTable:
             every = (port for ports in self._ports.values() for port in ports)
             self._value = tuple(sorted(every, key=ingress_order))
         return self._value
+
+
+def with_single_ports(assignments: Assignments) -> Assignments:
+    """Return the assignments for an agent before 0.3.0, which knows one port per entry of the ingress table."""
+
+    def single(table: tuple[IngressPort, ...]) -> tuple[IngressPort, ...]:
+        return tuple(sorted(single_ports(table), key=ingress_order))
+
+    tables = (assignments.ingress or (), *(change.ports for change in assignments.ingress_changes))
+    if not any(entry.more_ports for table in tables for entry in table):
+        return assignments
+    return replace(
+        assignments,
+        ingress=assignments.ingress and single(assignments.ingress),
+        ingress_changes=tuple(
+            replace(each, ports=single_ports(each.ports)) for each in assignments.ingress_changes
+        ),
+    )
 
 
 def _mesh_ports(service: Service) -> tuple[PortConfig, ...]:

@@ -364,11 +364,14 @@ def max_replicas(request: Request, node: Node, load: Load, own: int) -> Reason |
 def ports(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """Require the task's host-mode ports to be unused by other tasks on the node."""
     del node, own
+    if not request.ports:
+        return None
+    taken = {(port, protocol) for (port, protocol, _), count in load.ports.items() if count > 0}
     for port, protocol, address in request.ports:
-        for (taken, taken_protocol, taken_address), count in load.ports.items():
-            same = taken == port and taken_protocol == protocol and count > 0
-            if same and (not address or not taken_address or address == taken_address):
-                return _refusal(Code.HOST_PORT_IN_USE, port=f"{port}/{protocol}")
+        if (port, protocol) in taken and (
+            not address or load.ports[port, protocol, ""] > 0 or load.ports[port, protocol, address] > 0
+        ):
+            return _refusal(Code.HOST_PORT_IN_USE, port=f"{port}/{protocol}")
     return None
 
 

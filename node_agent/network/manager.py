@@ -11,6 +11,7 @@ import contextlib
 import logging
 import socket
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
@@ -31,16 +32,31 @@ from node_agent.network.port_claims import PortClaims, port_in_use_message
 from node_agent.network.probe import Answers, Peer, probe
 from node_agent.network.proxy_ports import ProxyPorts
 from node_agent.network.relay import Relay
-from pyswarm.concurrency import Background
+from pyswarm.concurrency import Background, unbroken
 from pyswarm.docker import labels
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
-from pyswarm.objects import IngressPort, NetworkTable, Task
+from pyswarm.objects import IngressPort, NetworkTable, Task, single_ports
 from pyswarm.specs import PortConfig
 
 _log = logging.getLogger(__name__)
 
 _FLUSH_PAUSE = 0.1
 _REPAIR_PAUSE = 1.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _PortInputs:
+    """Everything that the plan for published ports depends on."""
+
+    ingress: Sequence[IngressPort]
+    own: Sequence[tuple[str, str, Sequence[PortConfig]]]
+    """The id, address and host-mode ports of local tasks."""
+    node: addresses.Node
+    answers: Mapping[str, str]
+    outgoing: Sequence[str]
+    open6: Sequence[published_ports.Server]
+    managers: ManagerPorts
+    proxied: Mapping[Endpoint, int]
 
 
 class NetworkManager:
@@ -78,6 +94,7 @@ class NetworkManager:
         self._ingress: tuple[IngressPort, ...] = ()
         self._tasks: Mapping[str, Task] = {}
         self._claims = PortClaims()
+        self._port_plan: tuple[_PortInputs, published_ports.PortPlan] | None = None
         self._managers = ManagerPorts()
         self._proxy_ports = ProxyPorts(self._directory / "proxy-ports.json")
         self._relay = Relay()
@@ -154,6 +171,7 @@ class NetworkManager:
             self._subscriptions.pop().close()
         async with self._changing:
             self._claims.release()
+            self._port_plan = None
             if remove:
                 for task_id in await self.known():
                     self._attached.forget(task_id)
@@ -256,21 +274,45 @@ class NetworkManager:
     async def _plan_ports(self) -> published_ports.PortPlan:
         """Plan the ingress ports and this node's host-mode ports. An ingress port that another program uses on this
         node is skipped, because the rules would take over its connections."""
-        published = [
-            published_ports.Published(task_id=task_id, port=port, address=record.address)
-            for task_id, record in sorted(self._attached.tasks.items())
-            for port in record.ports
+        tasks = self._tasks.values()
+        own = [
+            (id, each.address, each.ports) for id, each in sorted(self._attached.tasks.items()) if each.ports
         ]
-        answers = published_ports.answer_addresses(self._tasks.values(), self._tables)
-        wanted = [entry.port for entry in self._ingress if entry.port.published_port]
+        servers = published_ports.servers6(tasks, self._tables, {id: address for id, address, _ in own})
+        inputs = _PortInputs(
+            ingress=self._ingress,
+            own=own,
+            node=self._fabric.node,
+            answers=published_ports.answer_addresses(tasks, self._tables),
+            outgoing=published_ports.outgoing_addresses(tasks, self._tables),
+            open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
+            managers=self._managers,
+            proxied=self._proxy_ports.ports,
+        )
+        if self._port_plan is None or self._port_plan[0] != inputs or not self._claims.complete:
+            self._port_plan = None
+            self._port_plan = inputs, await unbroken(asyncio.to_thread(self._claim_and_plan, inputs))
+        return self._port_plan[1]
+
+    def _claim_and_plan(self, inputs: _PortInputs) -> published_ports.PortPlan:
+        """Blocking, for as long as a second with tens of thousands of ports."""
+        published = [
+            published_ports.Published(task_id=task_id, port=port, address=address)
+            for task_id, address, ports in inputs.own
+            for port in ports
+        ]
+        ingress = inputs.ingress
+        wanted = [
+            port for entry in ingress for port in (entry.port, *entry.more_ports) if port.published_port
+        ]
         self._claims.hold([*wanted, *(each.port for each in published)])
-        ingress = [entry for entry in self._ingress if not self._claims.taken(entry.port)]
-        outgoing = published_ports.outgoing_addresses(self._tasks.values(), self._tables)
-        servers = published_ports.servers6(self._tasks.values(), self._tables, published)
-        open6 = await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else ()
-        ports = published_ports.plan_ports(ingress, published, self._fabric.node, answers, outgoing, open6)
-        ports = with_proxy_ports(ports, self._proxy_ports.ports, self._fabric.node, answers)
-        return keep_from(ports, self._managers)
+        if self._claims.some_taken:
+            ingress = [entry for entry in single_ports(ingress) if not self._claims.taken(entry.port)]
+        ports = published_ports.plan_ports(
+            ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6
+        )
+        ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers)
+        return keep_from(ports, inputs.managers)
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
         """Let the host reach exactly these task endpoints on the ingress network. Returns where to connect for
@@ -571,8 +613,10 @@ class NetworkManager:
             record = self._attached.tasks.get(task.id) or AttachedTask()
             if not record.ports:
                 record.address = published_ports.published_address(task, self._tables, record.local_address)
-                record.ports = self._claims.reserve(
-                    task.id, wanted, self._attached.tasks, self._ingress, self._tasks
+                self._port_plan = None  # the next change releases the ports if this is cancelled
+                others = dict(self._attached.tasks), self._ingress, self._tasks
+                record.ports = await unbroken(
+                    asyncio.to_thread(self._claims.reserve, task.id, wanted, *others)
                 )
                 self._attached.remember(task.id, record)
             await self._change()

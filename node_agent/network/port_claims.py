@@ -7,12 +7,14 @@ import logging
 import socket
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import cache
 
 from node_agent.network import port_owners
 from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
 from node_agent.network.plan.published_ports import bound_host
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host.limits import is_scarce
 from pyswarm.objects import IngressPort, Task
 from pyswarm.specs import PortConfig
 
@@ -28,8 +30,11 @@ _HINT = "choose another port, publish it in ingress mode, or limit the service t
 
 class PortClaims:
     def __init__(self) -> None:
-        self._held: dict[tuple[str, str, int], socket.socket] = {}
-        """Sockets bound to published ports: by address, protocol, port."""
+        self._held: dict[tuple[str, str, int], socket.socket | None] = {}
+        """Sockets bound to published ports: by address, protocol, port. None for a port that was found free, but is not
+        kept bound because the process would run out of file descriptors."""
+        self.complete = True
+        """Whether the last `hold` got every port, so that repeating it would change nothing."""
         self._not_held: set[tuple[str, str, int]] = set()
         """The ports that could not be bound, kept so that the warning is logged once."""
         self._taken: frozenset[tuple[str, str, int]] = frozenset()
@@ -41,7 +46,7 @@ class PortClaims:
         return bool(self._taken)
 
     def taken(self, port: PortConfig) -> bool:
-        return _key(port) in self._taken
+        return bool(self._taken) and _key(port) in self._taken
 
     def reserve(
         self,
@@ -53,9 +58,11 @@ class PortClaims:
     ) -> tuple[PortConfig, ...]:
         """Bind all the ports or none, and return them with the port numbers in use."""
         bound: list[PortConfig] = []
+        holders = _holders(task_id, attached, ingress, tasks)
         try:
             for port in wanted:
-                if holder := _holder(task_id, port, attached, ingress, tasks):
+                rivals = holders.get((port.protocol, port.published_port), ()) if port.published_port else ()
+                if holder := next((name for other, name in rivals if _overlap(port, other)), ""):
                     raise Conflict(f"port {_text(port)} of this node is in use by {holder}; {_HINT}")
                 try:
                     item = _bind(port)
@@ -65,12 +72,13 @@ class PortClaims:
                     raise Conflict(
                         f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_HINT}"
                     ) from exc
-                port = replace(port, published_port=item.getsockname()[1])
-                self._held[_key(port)] = item
+                chosen = not port.published_port  # by the kernel, which would choose it again once it is free
+                port = replace(port, published_port=item.getsockname()[1]) if chosen else port
+                self._held[_key(port)] = item if chosen else _kept(item)
                 bound.append(port)
         except BaseException:
             for port in bound:
-                self._held.pop(_key(port)).close()
+                self._free(_key(port))
             raise
         return tuple(bound)
 
@@ -81,15 +89,19 @@ class PortClaims:
         self.release(frozenset(keys))
         self._not_held &= keys.keys()
         taken: set[tuple[str, str, int]] = set()
+        somewhere, listeners = {key[1:] for key in self._held}, cache(port_owners.listeners)
+        self.complete = True
         for key, port in sorted(keys.items()):
-            if any(_keys_overlap(key, other) for other in self._held):
+            if key in self._held or ("", *key[1:]) in self._held or (not key[0] and key[1:] in somewhere):
                 continue
             try:
-                self._held[key] = _bind(port)
+                self._held[key] = _kept(_bind(port))
+                somewhere.add(key[1:])
                 self._not_held.discard(key)
             except (OSError, Invalid) as exc:
                 self._warn_not_held(key, port, exc)
-                if isinstance(exc, OSError) and exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
+                self.complete = False
+                if isinstance(exc, OSError) and exc.errno == errno.EADDRINUSE and key[2] in listeners(key[1]):
                     taken.add(key)
         self._taken = frozenset(taken)
 
@@ -102,30 +114,43 @@ class PortClaims:
             _log.warning("published port %s cannot be reserved on this node: %s", _text(port), exc)
 
     def release(self, keep: frozenset[tuple[str, str, int]] = frozenset()) -> None:
-        for key in sorted(self._held):
-            if key not in keep:
-                self._held.pop(key).close()
+        for key in self._held.keys() - keep:
+            self._free(key)
+
+    def _free(self, key: tuple[str, str, int]) -> None:
+        if (item := self._held.pop(key)) is not None:
+            item.close()
 
 
-def _holder(
+def _kept(item: socket.socket) -> socket.socket | None:
+    """Return the socket, or close it if descriptors are running short."""
+    if not is_scarce(item.fileno()):
+        return item
+    item.close()
+    return None
+
+
+def _holders(
     task_id: str,
-    port: PortConfig,
     attached: Mapping[str, AttachedTask],
     ingress: Sequence[IngressPort],
     tasks: Mapping[str, Task],
-) -> str:
-    """Describe the task or service that already publishes the port, or return ""."""
-    if not port.published_port:
-        return ""
+) -> Mapping[tuple[str, int], Sequence[tuple[PortConfig, str]]]:
+    """Return the ports that other tasks and services publish, each with a description of its holder, by protocol and
+    number."""
+    named: list[tuple[Sequence[PortConfig], str]] = []
     for other_id, other in sorted(attached.items()):
-        if other_id != task_id and any(_overlap(port, each) for each in other.ports):
-            other_task = tasks.get(other_id)
-            name = other_task.service_name if other_task else ""
-            return f"task {other_id}" + (f" of service {name}" if name else "")
+        if other_id != task_id:
+            name = tasks[other_id].service_name if other_id in tasks else ""
+            named.append((other.ports, f"task {other_id}" + (f" of service {name}" if name else "")))
     for entry in ingress:
-        if _overlap(port, entry.port):
-            return f"service {entry.service_id}, which publishes it in ingress mode"
-    return ""
+        holder = f"service {entry.service_id}, which publishes it in ingress mode"
+        named.append(((entry.port, *entry.more_ports), holder))
+    found: dict[tuple[str, int], list[tuple[PortConfig, str]]] = {}
+    for ports, holder in named:
+        for port in ports:
+            found.setdefault((port.protocol, port.published_port), []).append((port, holder))
+    return found
 
 
 def _bind(port: PortConfig) -> socket.socket:

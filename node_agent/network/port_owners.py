@@ -15,13 +15,18 @@ _WAITING = {"tcp": "0A", "udp": "07"}
 def sockets(port: PortConfig) -> list[str]:
     """Return the inodes of the sockets that listen on the port. Outgoing connections from that port are excluded, and
     so are bound sockets that do not listen (pyswarm's own reservations)."""
-    ending, found = f":{port.published_port:04X}", list[str]()
+    return listeners(port.protocol).get(port.published_port, [])
+
+
+def listeners(protocol: str) -> dict[int, list[str]]:
+    """Return `sockets` for every port of a protocol."""
+    found: dict[int, list[str]] = {}
     for family in ("", "6"):
         with suppress(OSError):
-            rows = Path(f"/proc/thread-self/net/{port.protocol}{family}").read_text().splitlines()[1:]
+            rows = Path(f"/proc/thread-self/net/{protocol}{family}").read_text().splitlines()[1:]
             for fields in map(str.split, rows):
-                if fields[1].endswith(ending) and fields[3] == _WAITING.get(port.protocol):
-                    found.append(fields[9])
+                if fields[3] == _WAITING.get(protocol):
+                    found.setdefault(int(fields[1].rpartition(":")[2], 16), []).append(fields[9])
     return found
 
 

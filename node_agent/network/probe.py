@@ -132,6 +132,8 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
     """Send requests and replies until the time is up."""
     found = {peer.number: Answers() for peer in peers}
     end, ask = time.monotonic() + seconds, 0.0
+    arriving = select.poll()  # select() cannot take the high descriptors of an agent with many ports
+    arriving.register(talk, select.POLLIN)
     while (now := time.monotonic()) < end:
         if now >= ask:
             ask = now + _INTERVAL
@@ -139,7 +141,7 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
                 for mtu in _sizes_to_try(here.mtu, found[peer.number]):
                     head = _HEAD.pack(_ASK, mtu == here.mtu, here.number, now)
                     _send(talk, head.ljust(mtu - OVERHEAD - _HEADERS, b"\0"), peer.number)
-        if not select.select([talk], [], [], min(ask, end) - now if min(ask, end) > now else 0)[0]:
+        if not arriving.poll(1000 * max(min(ask, end) - now, 0)):
             continue
         data = talk.recv(65536)
         kind, large, number, asked = _HEAD.unpack_from(data)

@@ -18,12 +18,15 @@ from typing import cast
 
 from node_agent.network.tcp_proxy import SERVING, Carrier, Target, tell
 from pyswarm.concurrency import Background
+from pyswarm.host.limits import is_scarce
 
 _log = logging.getLogger(__name__)
 
 MANY, WITHIN = 50, 2.0
 """At this many connections within this many seconds, a helper process takes over."""
 _BACKLOG = 1024
+_AT_A_TIME = 100
+"""How many ports are opened or closed before other work gets a turn."""
 _HELPER_TIMEOUT = 1.0
 """Seconds allowed for sending a port to the helper process."""
 _NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
@@ -61,17 +64,22 @@ class Relay:
         """Listen on exactly these ports, proxying each to its target. Existing connections on a removed port stay
         open."""
         self._carrier = self._carrier or Carrier(self._on_accepted)
-        for port, target in list(self._served.items()):
-            if wanted.get(port) != target:
-                self._give_up(port)
+        changed = [port for port, target in self._served.items() if wanted.get(port) != target]
+        for number, port in enumerate(changed, 1):
+            self._give_up(port)
+            if number % _AT_A_TIME == 0:
+                await asyncio.sleep(0)
         self._not_served &= wanted.keys()
-        for port, target in wanted.items():
-            if port not in self._served:
-                try:
-                    await self._listen(port, target)
-                    self._served[port] = target
-                except OSError as exc:
-                    self._warn(port, exc)
+        for number, port in enumerate([port for port in wanted if port not in self._served], 1):
+            try:
+                await self._listen(port, wanted[port])
+                self._served[port] = wanted[port]
+            except OSError as exc:
+                self._warn(port, exc)
+                if exc.errno == errno.EMFILE:
+                    break
+            if number % _AT_A_TIME == 0:
+                await asyncio.sleep(0)
 
     def _warn(self, port: Port, exc: OSError) -> None:
         if exc.errno not in _NO_IPV6 and port not in self._not_served:
@@ -84,12 +92,14 @@ class Relay:
         protocol, number = port
         if protocol == "udp":
             endpoint = asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Datagrams(target), sock=_udp_listener(number)
+                lambda: _Datagrams(target), sock=_affordable(_udp_listener(number))
             )
             self._datagrams[number] = (await endpoint)[0]
             return
         assert self._carrier is not None, "it is made first"
-        listening = socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
+        listening = _affordable(
+            socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
+        )
         listening.setblocking(False)
         self._listeners[number] = listening
         self._carrier.add(number, listening, target)
@@ -173,6 +183,14 @@ class Relay:
             tell(helper, number, listening, self._served["tcp", number])
         self.helper = helper
         self._carrier.pause(True)
+
+
+def _affordable(listener: socket.socket) -> socket.socket:
+    """Return the socket, or close it and raise OSError if descriptors are running short."""
+    if is_scarce(listener.fileno()):
+        listener.close()
+        raise OSError(errno.EMFILE, "the agent's limit of open files is too low for this and further ports")
+    return listener
 
 
 def _udp_listener(port: int) -> socket.socket:

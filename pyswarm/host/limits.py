@@ -44,6 +44,12 @@ def raise_file_limit() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
+def is_scarce(descriptor: int) -> bool:
+    """Return whether a new descriptor is in the last quarter of the open file limit, which optional uses leave alone.
+    The kernel always gives out the lowest free number."""
+    return descriptor >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] * 3 // 4
+
+
 def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_instances")) -> None:
     """Raise the limit of inotify instances if that is permitted. Never lowers it."""
     with suppress(OSError, ValueError):

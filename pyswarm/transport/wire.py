@@ -26,6 +26,7 @@ from typing import Any, Literal, TypeVar, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
 from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
+from pyswarm.specs import PortConfig
 from pyswarm.transport.message import own_fields
 
 T = TypeVar("T")
@@ -129,6 +130,10 @@ def wrappers(file: str) -> dict[str, str]:
 
 # ---------------------------------------------------------------------------------------------- codec
 
+_MANY_PORTS = 100
+_PORT_LISTS = 8
+"""How many lists of at least _MANY_PORTS ports are cached."""
+
 _Filler = Callable[[Any, Any], None]
 _Reader = Callable[[Any], Any]
 
@@ -170,6 +175,34 @@ def _fill_list(name: str, item: Any) -> Callable[[Any, Any], None]:
     return fill_messages if dataclasses.is_dataclass(item) else fill_scalars
 
 
+def _fill_ports(name: str) -> Callable[[Any, Any], None]:
+    """Every task of a service has the service's ports, of which a media server has thousands. A long list is therefore
+    encoded once."""
+    fill_each = _fill_list(name, PortConfig)
+    known: dict[tuple[type, int], tuple[object, bytes]] = {}
+
+    def fill(message: Any, value: Any) -> None:
+        if len(value) < _MANY_PORTS:
+            return fill_each(message, value)
+        key = type(message), id(value)  # the entry keeps the list, so that its id is not reused
+        found = known.get(key)
+        if found is None:
+            alone = type(message)()
+            fill_each(alone, value)
+            found = _remember(known, key, (value, alone.SerializeToString()))
+        message.MergeFromString(found[1])
+        return None
+
+    return fill
+
+
+def _remember(known: dict[Any, T], key: object, value: T) -> T:
+    if len(known) >= _PORT_LISTS:
+        known.clear()
+    known[key] = value
+    return value
+
+
 def _fill_wrapped(name: str, item: Any) -> Callable[[Any, Any], None]:
     fill_values = _fill_list("values", item)
 
@@ -194,7 +227,7 @@ def _field_filler(field: Field) -> Callable[[Any, Any], None]:
         case "message":
             return _fill_message(field.name, field.item)
         case "list":
-            return _fill_list(field.name, field.item)
+            return _fill_ports(field.name) if field.item is PortConfig else _fill_list(field.name, field.item)
         case "map":
             return _fill_map(field.name)
         case "optional_list":
@@ -234,6 +267,19 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
     return read
 
 
+_port_lists: dict[tuple[bytes, ...], tuple[PortConfig, ...]] = {}
+
+
+def _read_ports(messages: Any) -> tuple[PortConfig, ...]:
+    """Decode a long list of ports once. All tasks then share one tuple, which also compares at once."""
+    if len(messages) < _MANY_PORTS:
+        return tuple(map(_reader(PortConfig, False), messages))
+    key = tuple(each.SerializeToString() for each in messages)
+    return _port_lists.get(key) or _remember(
+        _port_lists, key, tuple(map(_reader(PortConfig, False), messages))
+    )
+
+
 def _field_reader(field: Field, keep: bool) -> _Reader | None:
     """Return the converter for a field's value, or None if it needs no conversion."""
     if field.shape == "map":
@@ -243,6 +289,8 @@ def _field_reader(field: Field, keep: bool) -> _Reader | None:
     nested = dataclasses.is_dataclass(field.item)
     if field.shape == "message":
         return lambda value: _reader(field.item, keep)(value)
+    if field.shape == "list" and field.item is PortConfig and not keep:
+        return _read_ports
     if field.shape == "list":
         return (lambda value: tuple(map(_reader(field.item, keep), value))) if nested else tuple
     if field.shape == "optional_list":

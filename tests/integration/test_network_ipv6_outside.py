@@ -89,7 +89,8 @@ async def test_ways_out(lab: Lab) -> None:
     assert (_setting(machine, "all/forwarding"), _setting(machine, "eth0/accept_ra")) == ("0", "1")
 
 
-async def test_published_ports_keep_the_clients_address(lab: Lab) -> None:
+@pytest.mark.parametrize("others", [0, 20], ids=["one port", "a range"])
+async def test_published_ports_keep_the_clients_address(lab: Lab, others: int) -> None:
     """Through the kernel where the server listens at IPv6, else carried."""
     (machine,) = lab.machines
     app, ingress = _net("app", 1), Net("ingress", 4096, "10.0.0.0/24", ingress=True)
@@ -102,7 +103,7 @@ async def test_published_ports_keep_the_clients_address(lab: Lab) -> None:
     old = task("old", app, ports=[own])
     everything = (
         tables(app, ingress),
-        [ingress_port(ingress, 8080, ["web1", "web2"])],
+        [ingress_port(ingress, port, ["web1", "web2"]) for port in (8080, *range(9000, 9000 + others))],
         by_id(*webs, old),
     )
     await machine.call("apply", *everything)

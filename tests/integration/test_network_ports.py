@@ -7,6 +7,7 @@ import os
 import socket
 from collections import Counter
 from collections.abc import AsyncIterator
+from dataclasses import replace
 
 import pytest
 
@@ -223,6 +224,27 @@ async def test_udp_client_follows_its_service(lab: Lab) -> None:
                 until(lambda item=item, expected=expected: ask(item) == f"{expected} {OUTSIDE}")
             else:
                 item.sendto(b"x", (machine.addr, 53))
+
+
+@pytest.mark.parametrize("shift", [0, 1000], ids=["same numbers", "other numbers"])
+async def test_a_range_of_ports(lab: Lab, shift: int) -> None:
+    here, there = lab.machines
+    ingress = _ingress(lab)
+    for number in (1, 2):
+        ingress.member(f"web{number}", "web", there, 10 + number)
+    tasks = [task("web1", ingress), task("web2", ingress)]
+    ports = [PortConfig(target_port=n + shift, published_port=n, protocol="udp") for n in range(7000, 7300)]
+    await there.call("apply", tables(ingress), [], by_id(*tasks))
+    await there.call("attach_many", tasks)
+    with echo(there, "web1", 7299 + shift), echo(there, "web2", 7299 + shift):
+        for targets in (["web1", "web2"], ["web2"]):
+            table = [replace(ingress_port(ingress, 0, targets), port=ports[0], more_ports=tuple(ports[1:]))]
+            await here.call("apply", tables(ingress), table, {})
+            await there.call("apply", tables(ingress), table, by_id(*tasks))
+            for machine in lab.machines:
+                answers = lab.in_outside(lambda at=machine.addr: {udp(at, 7299) for _ in range(40)})
+                assert answers == {f"{name} {OUTSIDE}" for name in targets}
+    assert await there.call("repair") == []
 
 
 async def test_host_mode_ports(lab: Lab) -> None:

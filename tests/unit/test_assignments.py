@@ -9,6 +9,7 @@ import pytest
 
 from manager.allocator import Allocator
 from manager.dispatcher.assignments import Tracker, assignments_for
+from manager.dispatcher.tables import with_single_ports
 from manager.scheduler.scheduler import Scheduler
 from node_agent.tables import Tables
 from pyswarm.docker.labels import PROJECT_LABEL
@@ -40,6 +41,7 @@ from pyswarm.specs import (
     SecretSpec,
     VolumeSpec,
 )
+from pyswarm.transport import wire
 from tests.unit.rounds import Rounds, network, node, service, tasks_of
 
 HTTP = PortConfig(target_port=8000, published_port=80)
@@ -257,6 +259,25 @@ def test_the_ingress_table_goes_to_every_node() -> None:
     assert ingress.node_addrs == ("192.0.2.1", "192.0.2.2", "192.0.2.3")
     assert all(m.names == () for m in ingress.members)
     assert [(s.vip, s.names) for s in ingress.services] == [("10.0.0.2", ())]
+
+
+def test_a_range_of_ports_names_its_targets_once_except_to_an_older_agent() -> None:
+    cell = Cell()
+    ports = [PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(7000, 7200)]
+    tasks = cell.deploy(service("media", ports=ports), 2, "b")
+    cell.rounds.set_state(tasks[0], state=TaskState.RUNNING)
+    cell.open("c")
+    older = Tables()
+    older.take(with_single_ports(cell.told("c")))
+    cell.rounds.set_state(tasks[1], state=TaskState.RUNNING)
+    delta = cell.deltas()["c"]
+    assert wire.from_bytes(Assignments, wire.to_bytes(delta)) == delta
+    older.take(with_single_ports(delta))
+    (entry,) = cell.tables["c"].ingress
+    assert [entry.port, *entry.more_ports] == ports and len(entry.targets) == 2
+    assert [(each.port, each.targets, each.more_ports) for each in older.ingress] == [
+        (port, entry.targets, ()) for port in ports
+    ]
 
 
 def test_only_chosen_nodes_serve_ingress() -> None:

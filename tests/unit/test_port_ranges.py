@@ -1,10 +1,19 @@
-"""The manager's work for a service grows in proportion to its published ports."""
+"""The work for a service grows in proportion to its published ports, on the manager and on a node."""
 
 from __future__ import annotations
 
+import os
+import resource
+import socket
+from dataclasses import replace
+
 from manager.control.desired import create_service
-from pyswarm.objects import Network
+from node_agent.network import port_claims
+from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.published_ports import plan_ports
+from pyswarm.objects import IngressPort, IngressTarget, Network
 from pyswarm.specs import ContainerSpec, EndpointSpec, NetworkSpec, PortConfig, ServiceSpec, TaskSpec
+from pyswarm.transport import wire
 from tests.golden.stage import Stage
 
 COUNT = 500
@@ -37,3 +46,44 @@ def test_ports_are_not_compared_pairwise(monkeypatch):
     stage.do("remove turn media")
     assert not list(stage.view.services())
     assert reads < 200 * COUNT
+
+
+def _ports(count):
+    return tuple(
+        PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(10_000, 10_000 + count)
+    )
+
+
+def test_a_long_list_of_ports_is_decoded_once_and_never_confused():
+    one = EndpointSpec(ports=_ports(COUNT))
+    other = EndpointSpec(ports=(*one.ports[:-1], replace(one.ports[-1], name="last")))
+    read = [wire.from_bytes(EndpointSpec, wire.to_bytes(each)) for each in (one, other, one)]
+    assert read == [one, other, one]
+    assert read[0].ports is read[2].ports
+
+
+def test_a_range_shares_one_chain():
+    first, *more = _ports(COUNT)
+    target = IngressTarget(address="10.0.0.5", node_addr="192.0.2.1", node_id="n")
+    node = Node(
+        id="n", addr="192.0.2.1", underlay_mtu=1500, host_address="169.254.1.1", fabric_address="169.254.1.2"
+    )
+    plan = plan_ports(
+        [IngressPort(service_id="s", port=first, more_ports=tuple(more), targets=(target,))], [], node
+    )
+    assert list(plan.fabric.chains.values()) == [("meta l4proto udp dnat to 10.0.0.5",)]
+    assert len(plan.fabric.elements["frontends"]) == COUNT
+
+
+def test_reserving_ports_leaves_descriptors_for_other_work(monkeypatch):
+    monkeypatch.setattr(port_claims, "_bind", lambda port: socket.socket())  # so that no real port is needed
+    claims, limits = port_claims.PortClaims(), resource.getrlimit(resource.RLIMIT_NOFILE)
+    limit = 2 * max(map(int, os.listdir("/proc/self/fd"))) + 100  # noqa: PTH208
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limits[1]))
+    try:
+        claims.hold(_ports(limit + 1))
+        socket.socket().close()
+        assert claims.complete
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+        claims.release()

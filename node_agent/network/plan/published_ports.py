@@ -14,6 +14,10 @@ from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
 from pyswarm.validation.validate import is_ip
 
+_MOST_OWN_CHAINS = 16
+_Groups = dict[tuple[str, str, tuple[str, ...]], dict[int, int]]
+"""(transit address, protocol, backends) -> published port -> target port."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Published:
@@ -89,10 +93,10 @@ class Server:
 
 
 def servers6(
-    tasks: Iterable[Task], tables: Mapping[str, NetworkTable], published: Iterable[Published]
+    tasks: Iterable[Task], tables: Mapping[str, NetworkTable], host_mode: Mapping[str, str]
 ) -> list[Server]:
-    """Return the servers of local tasks that have a route back to external IPv6 clients."""
-    host_mode = {item.task_id: item.address for item in published}
+    """Return the servers of local tasks that have a route back to external IPv6 clients. `host_mode` has the
+    address that a task's host-mode ports lead to, by its id."""
     found: list[Server] = []
     for task in tasks:
         if not task.endpoint.ports or any(each.network_id not in tables for each in task.networks):
@@ -122,10 +126,12 @@ def plan_ports(
     wins, with ingress before host mode (the allocator and `publish` normally reject such conflicts earlier)."""
     wanted: dict[tuple[str, str, int], tuple[tuple[str, ...], int]] = {}
     for entry in sorted(ingress, key=lambda entry: (entry.service_id, entry.port.target_port)):
-        if entry.port.published_port and _serves(entry.port.host_ip):
-            found = {answers.get(t.address, t.address) for t in entry.targets if is_v4(t.address)}
-            addresses = tuple(sorted(found))
-            wanted.setdefault(_key(entry.port), (addresses, entry.port.target_port))
+        addresses = tuple(
+            sorted({answers.get(t.address, t.address) for t in entry.targets if is_v4(t.address)})
+        )
+        for port in (entry.port, *entry.more_ports):
+            if port.published_port and _serves(port.host_ip):
+                wanted.setdefault(_key(port), (addresses, port.target_port))
     for item in sorted(published, key=lambda item: (item.task_id, item.port.target_port)):
         if _serves(item.port.host_ip):
             wanted.setdefault(_key(item.port), ((item.address,), item.port.target_port))
@@ -133,8 +139,7 @@ def plan_ports(
     alias = {host: node.bound_address(number) for number, host in enumerate(hosts)}
     ports: dict[str, str] = {}
     bound: dict[str, str] = {}
-    chains: dict[str, tuple[str, ...]] = {}
-    frontends: dict[str, str] = {}
+    groups: _Groups = {}
     allowed: dict[tuple[str, str, int], tuple[str, ...]] = {}
     for (host, protocol, number), (targets, target_port) in sorted(wanted.items()):
         frontend = alias.get(host, node.fabric_address)
@@ -144,9 +149,8 @@ def plan_ports(
             ports[f"{protocol} . {number}"] = f"{frontend} . {number}"
         allowed[frontend, protocol, number] = targets
         if targets:
-            chain = f"p_{frontend}_{protocol}_{number}"
-            chains[chain] = (f"meta l4proto {protocol} dnat to {balance(targets)}:{target_port}",)
-            frontends[f"{frontend} . {protocol} . {number}"] = f"goto {chain}"
+            groups.setdefault((frontend, protocol, targets), {})[number] = target_port
+    chains, frontends = _forwarding(groups)
     host6, fabric6, allowed6 = _plan_ports6(wanted, node, open6)
     return PortPlan(
         host=Ruleset(elements={"ports": ports, "bound": bound}),
@@ -173,24 +177,42 @@ def _plan_ports6(
     served = {(server.address, server.protocol, server.port): server.address6 for server in open6}
     frontend = node.fabric_address6
     ports: dict[str, str] = {}
-    chains: dict[str, tuple[str, ...]] = {}
-    frontends: dict[str, str] = {}
+    groups: _Groups = {}
     allowed: dict[tuple[str, str, int], tuple[str, ...]] = {}
-    for (host, protocol, number), (targets, target_port) in sorted(wanted.items()):
+    for (host, protocol, number), (targets, target_port) in sorted(wanted.items()) if served else ():
         found = tuple(served.get((target, protocol, target_port), "") for target in targets)
         if host or not found or not all(found):
             continue
-        to = f"[{found[0]}]" if len(found) == 1 else balance(found)
-        chain = f"p_{protocol}_{number}"
-        chains[chain] = (f"meta l4proto {protocol} dnat to {to}:{target_port}",)
-        frontends[f"{frontend} . {protocol} . {number}"] = f"goto {chain}"
+        groups.setdefault((frontend, protocol, found), {})[number] = target_port
         ports[f"{protocol} . {number}"] = f"{frontend} . {number}"
         allowed[frontend, protocol, number] = found
+    chains, frontends = _forwarding(groups)
     return (
         Ruleset(elements={"ports": ports}),
         Ruleset(chains=chains, elements={"frontends": frontends}),
         allowed,
     )
+
+
+def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
+    """Return the chains that forward ports to their backends, and the elements of the map that leads to those chains.
+
+    The kernel's cost for adding a chain grows with their number, so the ports of a large group share one."""
+    chains: dict[str, tuple[str, ...]] = {}
+    frontends: dict[str, str] = {}
+    for (frontend, protocol, targets), ports in groups.items():
+        name = f"p_{frontend}_{protocol}" if is_v4(frontend) else f"p_{protocol}"
+        to = f"[{targets[0]}]" if len(targets) == 1 and not is_v4(frontend) else balance(targets)
+        rule = f"meta l4proto {protocol} dnat to {to}"
+        if len(ports) <= _MOST_OWN_CHAINS:
+            chains |= {f"{name}_{number}": (f"{rule}:{target}",) for number, target in ports.items()}
+            frontends |= {f"{frontend} . {protocol} . {number}": f"goto {name}_{number}" for number in ports}
+            continue
+        if any(number != target for number, target in ports.items()):
+            rule += f" : th dport map {{ {', '.join(f'{number} : {target}' for number, target in ports.items())} }}"
+        chains[chain := f"{name}_{min(ports)}"] = (rule,)
+        frontends |= {f"{frontend} . {protocol} . {number}": f"goto {chain}" for number in ports}
+    return chains, frontends
 
 
 def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:

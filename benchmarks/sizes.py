@@ -1,0 +1,144 @@
+"""How the cost of deploying and removing a stack grows with each thing that it can have many of (`make bench-sizes`).
+
+On one node, as root. Each dimension is measured at a large size and at ten times that; linear cost is a factor of ten
+at most. Costs are CPU seconds, so a busy machine changes them little. A stall is the most CPU time that a daemon's
+event loop used between two answers to a probe, which makes it an upper bound for the longest block.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import json
+import os
+import resource
+import sys
+import tempfile
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from pyswarm.api.node_commands import InspectImage
+from pyswarm.client import Client
+from pyswarm.concurrency import run_concurrently
+from pyswarm.remote import node_client
+from tests.e2e.cluster import Cluster, busybox_context, until
+
+Document = dict[str, Any]
+SERVICE = {"image": "busybox", "command": ["sleep", "1000000"], "init": True}
+
+
+def stack(top: Document | None = None, **fields: Any) -> Document:
+    return {"services": {"web": {**SERVICE, **fields}}, **(top or {})}
+
+
+def named(kind: str, count: int, definition: Document, use: Callable[[str], str] = str) -> Document:
+    names = [f"n{number}" for number in range(count)]
+    return stack({kind: dict.fromkeys(names, definition)}, **{kind: list(map(use, names))})
+
+
+def ports(count: int, **fields: Any) -> Document:
+    numbers = range(10_000, 10_000 + count)
+    return stack(ports=[{"target": n, "published": n, "protocol": "udp", **fields} for n in numbers])
+
+
+def built(steps: list[str]) -> Document:
+    text = "\n".join(("FROM busybox", *steps))
+    return {
+        **SERVICE,
+        "image": f"built-{os.urandom(4).hex()}",
+        "build": {"context": "empty", "dockerfile_inline": text},
+    }
+
+
+DIMENSIONS: Mapping[str, tuple[int, Callable[[int], Document]]] = {
+    "ports": (1_000, lambda n: stack(ports=[f"10000-{9_999 + n}:10000-{9_999 + n}/udp"])),
+    "host-ports": (1_000, lambda n: ports(n, mode="host")),
+    "networks": (5, lambda n: named("networks", n, {})),
+    "secrets": (20, lambda n: named("secrets", n, {"file": "secret"})),
+    "volumes": (10, lambda n: named("volumes", n, {}, lambda name: f"{name}:/{name}")),
+    "mounts": (20, lambda n: stack(volumes=[f"/etc/passwd:/m/{each}:ro" for each in range(n)])),
+    "variables": (200, lambda n: stack(environment={f"V{each}": "value" for each in range(n)})),
+    "labels": (200, lambda n: stack(labels={f"label.{each}": "value" for each in range(n)})),
+    "images": (2, lambda n: {"services": {f"s{each}": built([f"LABEL n={n}.{each}"]) for each in range(n)}}),
+    "layers": (5, lambda n: {"services": {"web": built([f"WORKDIR /{n}/{each}" for each in range(n)])}}),
+}
+
+
+def cpu_of(pid: int) -> float:
+    """Return the CPU seconds of a process and of its children that have exited."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+
+
+async def watch(pid: int, probe: Callable[[], Awaitable[object]], stalls: list[float]) -> None:
+    def loop_cpu() -> float:
+        return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e9
+
+    while True:
+        before = loop_cpu()
+        await asyncio.sleep(0.03)
+        await probe()
+        stalls.append(loop_cpu() - before)
+
+
+def measure(cluster: Cluster, document: Document) -> list[float]:
+    """Return the seconds, the CPU seconds of the command line, manager and agent, and the two daemons' stalls."""
+    file = cluster.directory / "compose.json"
+    file.write_text(json.dumps(document))
+    manager, agent = cluster.pid("manager"), cluster.pid("agent")
+
+    def counters() -> list[float]:
+        commands = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return [time.perf_counter(), commands.ru_utime + commands.ru_stime, cpu_of(manager), cpu_of(agent)]
+
+    def deploy_and_remove() -> None:
+        cluster.cli("stack", "deploy", "-c", str(file), "sized")
+        cluster.cli("stack", "rm", "sized")
+        until(lambda: not cluster.conmons(), "the containers are gone")
+
+    stalls: tuple[list[float], list[float]] = [], []
+
+    async def watched(client: Client) -> None:
+        async with run_concurrently(
+            watch(manager, client.info, stalls[0]),
+            watch(agent, lambda: node_client.ask(client, InspectImage(name="busybox")), stalls[1]),
+        ) as watchers:
+            await asyncio.to_thread(deploy_and_remove)
+            for each in watchers:
+                if each.done():
+                    each.result()
+
+    before = counters()
+    cluster.ask(watched)
+    return [*(now - was for now, was in zip(counters(), before, strict=True)), *map(max, stalls)]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("dimensions", nargs="*", help=f"default: {' '.join(DIMENSIONS)}")
+    chosen = {name: DIMENSIONS[name] for name in parser.parse_args().dimensions or DIMENSIONS}
+    cluster = Cluster(Path(tempfile.mkdtemp(prefix="pssizes-", dir="/var/tmp")))
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(cluster.leave)
+        cluster.init()
+        cluster.build("busybox", busybox_context(cluster.directory))
+        (cluster.directory / "secret").write_text("value")
+        (cluster.directory / "empty").mkdir()
+        titles = ("seconds", "CLI CPU", "manager CPU", "agent CPU", "manager stall", "agent stall")
+        print(f"{'':18}" + "".join(f"{title:>15}" for title in titles))
+        for name, (size, document) in chosen.items():
+            for count in (size, 10 * size):
+                figures = measure(cluster, document(count))
+                print(f"{count:>6} {name:11}" + "".join(f"{each:15.2f}" for each in figures), flush=True)
+    print(f"load {os.getloadavg()[0]:.1f}")
+
+
+if __name__ == "__main__":
+    main()
