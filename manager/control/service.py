@@ -105,6 +105,8 @@ from pyswarm.validation import validate
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
+COMMAND_DEPTH = 32
+"""Messages of a node command that are buffered per direction. Those of an archive have 256 KiB."""
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name to be freed by an object that is being removed."""
 FIGURES_PERIOD = 5.0
@@ -592,7 +594,9 @@ class Control:
             first = await self._controller.read(partial(reading.keeping_images, command=first))
         node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
         async with (
-            self._broker.ask(node_id, Demand(id="", command=replace(first, node=node_id))) as conversation,
+            self._broker.ask(
+                node_id, Demand(id="", command=replace(first, node=node_id)), COMMAND_DEPTH
+            ) as conversation,
             run_concurrently(_feed_command(conversation, messages)),
         ):
             async for answer in conversation.answers():

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import cast
 
+from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.images.references import Reference, familiar, parse
 
@@ -20,29 +21,32 @@ class Origins:
     def __init__(self, file: Path, store: ImageStore) -> None:
         self._file = file
         self._store = store
+        self._known = ParsedFile(file, _read)
 
     def digests(self, image: StoredImage) -> Mapping[str, str]:
         """Return the image's digest in each repository that it is named after, or that an unnamed image came from.
         Where none is recorded, it is the store's own digest."""
-        known = self._read().get(image.id, {})
+        known = self._known.get().get(image.id, {})
         repositories = dict.fromkeys([parse(familiar(name)).repository for name in image.names] or known)
         return {each: digest for each in repositories if (digest := known.get(each, image.digest))}
 
     def digest(self, image: StoredImage, wanted: Reference) -> str:
         """Return the image's digest in the reference's repository."""
-        return self._read().get(image.id, {}).get(wanted.repository, image.digest)
+        return self._known.get().get(image.id, {}).get(wanted.repository, image.digest)
 
     def note(self, image_id: str, repository: str, digest: str) -> None:
         """Record a pull or a push, and forget images that have left the store."""
         known = {image.id for image in self._store.images()}
-        found = {id: digests for id, digests in self._read().items() if id in known}
+        found = {id: digests for id, digests in self._known.get().items() if id in known}
         found[image_id] = {**found.get(image_id, {}), repository: digest}
         fresh = self._file.with_suffix(".new")
         fresh.write_text(json.dumps(found))
         fresh.replace(self._file)
+        self._known = ParsedFile(self._file, _read)  # two versions in quick succession may look alike
 
-    def _read(self) -> dict[str, dict[str, str]]:
-        try:
-            return cast("dict[str, dict[str, str]]", json.loads(self._file.read_bytes()))
-        except (FileNotFoundError, ValueError):
-            return {}
+
+def _read(file: Path) -> dict[str, dict[str, str]]:
+    try:
+        return cast("dict[str, dict[str, str]]", json.loads(file.read_bytes()))
+    except (FileNotFoundError, ValueError):
+        return {}

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
+from node_agent.images.parsed_file import ParsedFile
 from node_agent.images.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
 from pyswarm.docker.time_parsing import parse_rfc3339
@@ -94,6 +95,9 @@ class ImageStore:
         self._root = root
         self._images_file = root / "overlay-images" / "images.json"
         self._layers_file = root / "overlay-layers" / "layers.json"
+        self._layers = ParsedFile(
+            self._layers_file, lambda path: {str(each["id"]): each for each in _load_list(path)}
+        )
         self._stamp: tuple[int, int, int] | None = None
         self._images: Sequence[StoredImage] = ()
         self._by_name: Mapping[str, StoredImage] = {}
@@ -246,7 +250,7 @@ class ImageStore:
 
     def layers_of(self, image: StoredImage) -> Sequence[Layer]:
         """Return an image's layers, lowest first."""
-        records = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
+        records = self._layers.get()
         return [
             Layer(
                 digest=str(records[id].get("diff-digest") or ""),
@@ -260,7 +264,7 @@ class ImageStore:
     def layer_digests(self) -> Sequence[str]:
         """Return the digests of the uncompressed archives of all complete layers, newest first."""
         complete = (
-            each for each in _load_list(self._layers_file) if not (each.get("flags") or {}).get("incomplete")
+            each for each in self._layers.get().values() if not (each.get("flags") or {}).get("incomplete")
         )
         return list(
             dict.fromkeys(
@@ -284,7 +288,7 @@ class ImageStore:
     def layers(self, images: Iterable[StoredImage]) -> Mapping[str, int]:
         """Return the size in bytes of each layer of these images, by layer id. A shared layer appears once, and an
         image's topmost layer comes first."""
-        layers = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
+        layers = self._layers.get()
         return {
             layer: int(layers[layer].get("diff-size") or 0)
             for image in images

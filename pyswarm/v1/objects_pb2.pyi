@@ -2022,14 +2022,16 @@ class IngressTarget(_message.Message):
     def __init__(self, address: _Optional[str] = ..., node_addr: _Optional[str] = ..., mac_address: _Optional[str] = ..., node_id: _Optional[str] = ...) -> None: ...
 
 class IngressPort(_message.Message):
-    __slots__ = ("service_id", "port", "targets")
+    __slots__ = ("service_id", "port", "targets", "more_ports")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
     TARGETS_FIELD_NUMBER: _ClassVar[int]
+    MORE_PORTS_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     port: PortConfig
     targets: _containers.RepeatedCompositeFieldContainer[IngressTarget]
-    def __init__(self, service_id: _Optional[str] = ..., port: _Optional[_Union[PortConfig, _Mapping]] = ..., targets: _Optional[_Iterable[_Union[IngressTarget, _Mapping]]] = ...) -> None: ...
+    more_ports: _containers.RepeatedCompositeFieldContainer[PortConfig]
+    def __init__(self, service_id: _Optional[str] = ..., port: _Optional[_Union[PortConfig, _Mapping]] = ..., targets: _Optional[_Iterable[_Union[IngressTarget, _Mapping]]] = ..., more_ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ...) -> None: ...
 
 class IngressChange(_message.Message):
     __slots__ = ("service_id", "ports")
