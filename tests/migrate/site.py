@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tarfile
 import time
@@ -99,15 +100,15 @@ class Site:
         assert done.returncode == code, done.stderr
         return done.stdout + done.stderr
 
-    def kill_at(self, line: str, *arguments: str) -> None:
-        """Run `pyswarm migrate`, and kill it as soon as it prints this line."""
+    def kill_at(self, line: str, *arguments: str, number: int = signal.SIGKILL) -> None:
+        """Run `pyswarm migrate`. As soon as it prints this line, send it the signal and close its output."""
         first, seen = self.machines["m1"], ""
         argv = first.argv(self.command(*arguments))
         with subprocess.Popen(argv, env=first.environment, stdout=subprocess.PIPE, text=True) as process:
             for printed in process.stdout or ():
                 seen += printed
                 if line in printed:
-                    process.kill()
+                    process.send_signal(number)
                     return
         raise AssertionError(f"{line!r} was not printed:\n{seen}")
 

@@ -10,6 +10,7 @@ import hashlib
 import itertools
 import json
 import os
+import signal
 import subprocess
 import threading
 import time
@@ -343,7 +344,10 @@ def test_going_back_without_the_changes_says_so_and_keeps_them(site: Site) -> No
     app.check()
     assert "differs from" in site.migrate("gone")
     file.unlink()
-    site.migrate("--apply", "--yes", "gone")
+    site.kill_at(
+        "Stopping", "--apply", "--yes", "gone", number=signal.SIGHUP
+    )  # as from a lost SSH connection
+    assert "gone: runs in pyswarm" in site.migrate("gone")
     assert app.get("env=NAME") == "shell"
     app.check()
     assert app.get("add=later") == "later"

@@ -150,6 +150,19 @@ def test_a_volume_is_taken_from_the_node_whose_task_uses_it(docker: Inventory) -
     assert "it is in use on w1" in planned(docker, "shop", shop_data="w2").blockers[0]
 
 
+def test_a_swarm_of_one_node_gets_no_constraints(docker: Inventory) -> None:
+    only = machine(docker, "w1")
+    alone = replace(
+        docker,
+        machines=[only],
+        nodes=[each for each in docker.nodes if each["ID"] == only.engine.swarm_id],
+        services=[service(docker, "shop_db")],
+    )
+    stack = planned(alone, "shop")
+    assert (stack.blockers, [each.name for each in stack.volumes]) == ((), ["shop_data"])
+    assert way_back(stack, "shop_db") == service(docker, "shop_db")["Spec"]
+
+
 def test_the_user_chooses_between_unused_volumes_of_one_name(docker: Inventory) -> None:
     idle = without_tasks(docker, "shop_db")
     assert "--volume-node shop_data=NODE" in planned(idle, "shop").blockers[0]
