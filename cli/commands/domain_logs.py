@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -15,7 +16,6 @@ from cli.commands.logs import tail_of
 from cli.lazy import GoCommand
 from cli.parsing.domains import address
 from pyswarm.api.node_commands import ReadAccessLog
-from pyswarm.clock import rfc3339
 from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Node, Service
@@ -96,4 +96,5 @@ def _line(entry: Entry) -> str:
     request = f"{entry['method']} {entry['host']}{entry['path']} {entry['protocol']}"
     shown = request.encode("unicode_escape").decode()  # a client chose this text
     answer = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
-    return f"{rfc3339(int(entry['time']))} {entry['node']} {entry['client']} {answer} {shown}"
+    when = datetime.fromtimestamp(entry["time"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return f"{when} {entry['node']} {entry['client']} {answer} {shown}"

@@ -57,6 +57,8 @@ class _PortInputs:
     open6: Sequence[published_ports.Server]
     managers: ManagerPorts
     proxied: Mapping[Endpoint, int]
+    reachable: Collection[str]
+    """The addresses in `proxied` whose tasks are neither gone nor on a lost node."""
 
 
 class NetworkManager:
@@ -279,6 +281,7 @@ class NetworkManager:
             (id, each.address, each.ports) for id, each in sorted(self._attached.tasks.items()) if each.ports
         ]
         servers = published_ports.servers6(tasks, self._tables, {id: address for id, address, _ in own})
+        mesh = [self._plans[id] for id, table in self._tables.items() if table.network.spec.ingress]
         inputs = _PortInputs(
             ingress=self._ingress,
             own=own,
@@ -288,6 +291,12 @@ class NetworkManager:
             open6=await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else (),
             managers=self._managers,
             proxied=self._proxy_ports.ports,
+            reachable={
+                address
+                for plan in mesh
+                for address, _ in self._proxy_ports.ports
+                if address in plan.reachable
+            },
         )
         if self._port_plan is None or self._port_plan[0] != inputs or not self._claims.complete:
             self._port_plan = None
@@ -311,7 +320,7 @@ class NetworkManager:
         ports = published_ports.plan_ports(
             ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6
         )
-        ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers)
+        ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
         return keep_from(ports, inputs.managers)
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:

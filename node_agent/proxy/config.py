@@ -96,6 +96,11 @@ defaults
   retries {HOLD_SECONDS}
   retry-on conn-failure empty-response
   option redispatch 1
+  # Notice a dead node even while no manager reports it.
+  option srvtcpka
+  srvtcpka-idle 10s
+  srvtcpka-intvl 5s
+  srvtcpka-cnt 3
   option idle-close-on-response
 """
 

@@ -31,14 +31,22 @@ def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[
 
 
 def with_proxy_ports(
-    plan: PortPlan, ports: Mapping[Endpoint, int], node: Node, answers: Mapping[str, str]
+    plan: PortPlan,
+    ports: Mapping[Endpoint, int],
+    node: Node,
+    answers: Mapping[str, str],
+    reachable: Collection[str],
 ) -> PortPlan:
-    """Return the plan with the private ports. `answers` comes from `answer_addresses`."""
+    """Return the plan with the private ports. `answers` comes from `answer_addresses`.
+
+    Only the `reachable` addresses get a rule. The other ports refuse packets, which resets the proxy's connections to a
+    task whose node has died; forwarded to that node, they would wait until they time out."""
     if not ports:
         return plan
     proxied = {
         f"{node.proxy_address} . {private}": f"{answers.get(address, address)} . {port}"
         for (address, port), private in ports.items()
+        if address in reachable
     }
     aliases = plan.aliases | {f"{node.proxy_address}/32"}
     return replace(plan, fabric=plan.fabric.with_elements(proxied=proxied), aliases=aliases)
