@@ -2,7 +2,8 @@
 
 A task is not replaced because of: a new spec version with an equal task spec (scaling, a service label), registry
 credentials, the restart policy (the managers apply it), ingress ports (the nodes apply them), or a placement that its
-node still satisfies."""
+node still satisfies. A service's first ingress port or domain does replace it, because only a new task can join the
+ingress network."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from pyswarm.objects import Node, Service, Task
-from pyswarm.specs import PortConfig, ServiceSpec
+from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
 from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import running_since
 from pyswarm.validation.constraints import node_matches
@@ -115,12 +116,12 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
         ours == said
         and task.slot_volumes == spec.volumes_per_slot
         and _same_host_ports(task.endpoint.ports, spec.endpoint.ports)
-        and (not spec.domains or _on_ingress_network(task))
+        and (task.proxied or _publishes(task.endpoint) or not (spec.domains or _publishes(spec.endpoint)))
     )
 
 
-def _on_ingress_network(task: Task) -> bool:
-    return task.proxied or any(port.publish_mode == "ingress" for port in task.endpoint.ports)
+def _publishes(endpoint: EndpointSpec) -> bool:
+    return any(port.publish_mode == "ingress" for port in endpoint.ports)
 
 
 def _same_host_ports(have: tuple[PortConfig, ...], want: tuple[PortConfig, ...]) -> bool:

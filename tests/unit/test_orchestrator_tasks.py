@@ -77,8 +77,9 @@ def with_task(**changes: object) -> ServiceSpec:
                     mode="dnsrr", ports=(*BASE.endpoint.ports, PortConfig(target_port=81, published_port=81))
                 ),
             ),
-            True,
+            False,  # the task is not on the ingress network
         ),
+        (replace(BASE, endpoint=replace(BASE.endpoint, mode="dnsrr")), True),
         (
             replace(BASE, endpoint=EndpointSpec(ports=(PortConfig(target_port=81, publish_mode="host"),))),
             False,
