@@ -9,6 +9,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-sizes bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 .PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
+.PHONY: bench-ingress test-ingress
 
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 21
@@ -118,6 +119,9 @@ docs: .venv/installed-dev ## Regenerate the reference pages from the code
 sim: .venv/installed-dev ## Simulate clusters under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 
+test-ingress: deps-dev .venv/installed-dev ## Check that no request to a domain fails while services and nodes change (FOR=10m; as root)
+	PYSWARM_TRAFFIC_FOR=$(or $(FOR),10m) $(BIN)/python -m pytest -s tests/e2e/test_ingress.py -k no_request_fails
+
 chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and check its invariants (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)
 
@@ -144,6 +148,9 @@ bench-sizes: deps-dev .venv/installed-dev ## Measure how a deploy's cost grows w
 
 bench-network: deps-dev .venv/installed-dev ## Measure throughput, connections and DNS lookups; ARGS=--peer compares with Docker Swarm (as root)
 	$(BIN)/python benchmarks/network_speed.py $(ARGS)
+
+bench-ingress: deps-dev .venv/installed-dev ## Compare the proxy with HAProxy configured by hand and Traefik, and time its changes (needs nghttp2-client; as root)
+	$(BIN)/python benchmarks/ingress.py $(ARGS)
 
 bench-freeze: deps-dev .venv/installed-dev ## Measure how long a volume copy pauses its containers, and the bytes sent, on ext4, XFS and btrfs (as root)
 	$(BIN)/python benchmarks/volume_freeze.py $(ARGS)

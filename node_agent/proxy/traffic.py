@@ -27,7 +27,9 @@ class Traffic:
 
     def add(self, backends: Iterable[Backend], stats: str) -> None:
         """Add what these backends have counted since their last reading. `stats` is the response to `show stat`."""
-        rows = {(row["# pxname"], row["svname"]): row for row in csv.DictReader(stats.splitlines())}
+        head, *lines = stats.splitlines() or [""]
+        used = [line for line in lines if _was_used(line)]
+        rows = {(row["# pxname"], row["svname"]): row for row in csv.DictReader([head, *used])}
         for backend in backends:
             if (row := rows.get((backend.name, "BACKEND"))) is not None:
                 self._add_route(backend.site, row)
@@ -82,6 +84,11 @@ class Traffic:
     @property
     def tasks(self) -> tuple[TaskTraffic, ...]:
         return tuple(self._tasks.values())
+
+
+def _was_used(line: str) -> bool:
+    """Return whether a row has counted a session (`stot`, the eighth column). Parsing the others would be slow."""
+    return line.split(",", 8)[7:8] != ["0"]
 
 
 def _no_traffic(site: Site) -> RouteTraffic:

@@ -14,7 +14,9 @@ from compose.load import load_project
 from compose.plan import StackState, plan_stack, render_text
 from engine_api.metrics import Figures, exposition
 from manager.orchestrator.config_gc import in_use
-from node_agent.network.plan.proxy_ports import assign
+from node_agent.network.plan.addresses import Node
+from node_agent.network.plan.proxy_ports import assign, with_proxy_ports
+from node_agent.network.plan.published_ports import PortPlan
 from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest
 from pyswarm.errors import Conflict, InUse, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Grant, NodeState, ProxyReport, RouteTraffic, Secret, Service, TaskState
@@ -249,6 +251,14 @@ def test_the_first_domain_replaces_only_tasks_that_the_proxy_cannot_reach():
     assert same_work(replace(task, endpoint=EndpointSpec(ports=(PortConfig(target_port=80),))), spec)
 
 
+def test_so_does_the_first_published_port():
+    [task] = rounds.tasks_of(owner := rounds.service("web"), 1)
+    first, other = (EndpointSpec(ports=(PortConfig(target_port=port),)) for port in (80, 81))
+    spec = replace(owner.spec, endpoint=first)
+    assert not same_work(task, spec)
+    assert same_work(replace(task, endpoint=other), spec) and same_work(replace(task, proxied=True), spec)
+
+
 def test_nodes_follow_the_healthy_tasks_of_services_with_domains():
     cell = Cell(spec=ClusterSpec(ingress_node_selector=("node.labels.edge!=c",)))
     cell.open("a", "b", "c")
@@ -289,6 +299,15 @@ def test_private_ports_are_stable_and_are_not_reused_soon():
     assert assign({}, {a, b}) == {a: 1024, b: 1025}
     assert assign({a: 1024, b: 1025}, {b, c}) == {b: 1025, c: 1026}
     assert assign({a: 1024, b: 65535}, {a, b, c}) == {a: 1024, b: 65535, c: 1025}
+
+
+def test_the_private_port_of_a_lost_task_leads_nowhere():
+    node = Node(
+        id="n", addr="192.0.2.1", underlay_mtu=1500, host_address="169.254.1.1", fabric_address="169.254.1.2"
+    )
+    ports = {("10.0.0.5", 80): 1024, ("10.0.0.6", 80): 1025}
+    plan = with_proxy_ports(PortPlan(), ports, node, {"10.0.0.5": "10.0.1.5"}, reachable={"10.0.0.5"})
+    assert plan.fabric.elements["proxied"] == {"169.254.1.254 . 1024": "10.0.1.5 . 80"}
 
 
 async def test_each_nodes_requests_become_metrics():

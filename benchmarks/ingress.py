@@ -1,0 +1,308 @@
+"""Measure the ingress on a one-node lab: throughput against HAProxy configured by hand and Traefik, and how soon
+changes take effect.
+
+`python benchmarks/ingress.py [--traefik PATH] [--rounds N] [--requests N] [--domains N]`, as root. It needs h2load
+(Debian's nghttp2-client). All proxies run at the same time on the node, with ECDSA certificates, an access log, and
+the same task behind them, which the other two reach through a published port. They take turns, so whatever else the
+machine does affects them all. Both HAProxys keep a copy of each request, so that they can repeat it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import http.client
+import json
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+
+from pyswarm.client import Client
+from pyswarm.objects import Service
+from pyswarm.specs import Route
+from tests.e2e.cluster import busybox_context, until
+from tests.e2e.lab_cluster import LabCluster
+
+HOST = "bench.internal"
+PUBLISHED, BY_HAND, TRAEFIK = 9000, 8443, 8444
+LOADS: Mapping[str, Sequence[str]] = {
+    "HTTP/1.1": ("--h1", "--clients=16"),
+    "HTTP/2": ("--clients=4", "--max-concurrent-streams=8"),
+}
+TASK_CONFIG = """global
+  nbthread 1
+  maxconn 1000
+defaults
+  mode http
+  timeout client 1m
+frontend task
+  bind :80
+  http-request return status 200 content-type text/plain string "$TASK"
+"""
+HAND_CONFIG = """global
+  maxconn 1000
+  log stdout format raw local0
+defaults
+  mode http
+  timeout connect 2s
+  timeout client 1m
+  timeout server 1m
+frontend web
+  bind :{port} ssl crt {pem} alpn h2,http/1.1
+  log global
+  option httplog
+  option forwardfor
+  http-request set-header X-Forwarded-Proto https
+  use_backend task if {{ req.hdr(host),field(1,:) -i {host} }}
+backend task
+  retry-on conn-failure empty-response
+  option redispatch 1
+  http-request disable-l7-retry if !{{ method GET HEAD OPTIONS PUT DELETE }}
+  server task {task}
+"""
+
+
+@dataclass(frozen=True)
+class Contender:
+    port: int
+    pid: int
+
+
+def _deploy(lab: LabCluster) -> None:
+    """Deploy the task, an HAProxy that responds with its task's id, on the host's own programs."""
+    lab.build("busybox", busybox_context(lab.directory))
+    (lab.directory / "task.cfg").write_text(TASK_CONFIG)
+    shared = [path for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
+    web = {
+        "image": "busybox",
+        "command": [shutil.which("haproxy"), "-f", "/task.cfg"],
+        "stop_signal": "SIGKILL",
+        "environment": {"TASK": "{{.Task.ID}}"},
+        "volumes": [*(f"{path}:{path}:ro" for path in shared), f"{lab.directory}/task.cfg:/task.cfg:ro"],
+        "ports": [f"{PUBLISHED}:80"],
+        "x-pyswarm": {"domains": [{"host": HOST, "https_redirect": False}]},
+    }
+    lab.cli("stack", "deploy", "-c", "-", "bench", input=json.dumps({"services": {"web": web}}))
+    until(lambda: _get(lab, HOST)[0] == 200 and list(_proxy_directory(lab).glob("*.pid")), "the proxy serves")
+
+
+def _proxy_directory(lab: LabCluster) -> Path:
+    return lab.run / "agent" / "proxy"
+
+
+def _proxy_pid(lab: LabCluster) -> int:
+    return int(max(_proxy_directory(lab).glob("*.pid"), key=lambda path: int(path.stem)).read_text())
+
+
+def _get(lab: LabCluster, host: str) -> tuple[int, str]:
+    with contextlib.closing(http.client.HTTPConnection(lab.first.address, timeout=30)) as connection:
+        try:
+            connection.request("GET", "/", headers={"Host": host})
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        except OSError:
+            return 0, ""
+
+
+# ------------------------------------------------------------------------------------------ throughput
+
+
+@contextlib.contextmanager
+def _started(lab: LabCluster, name: str, port: int, command: Sequence[str]) -> Iterator[Contender]:
+    with (lab.directory / f"{name}.log").open("ab") as log:
+        with subprocess.Popen(lab.first.argv(command), stdout=log) as process:
+            try:
+                contender = Contender(port, process.pid)
+                until(lambda: _load(lab, contender, LOADS["HTTP/1.1"], 16), f"{name} serves")
+                yield contender
+            finally:
+                process.kill()
+
+
+def _by_hand(lab: LabCluster, pem: Path) -> contextlib.AbstractContextManager[Contender]:
+    config = lab.directory / "hand.cfg"
+    config.write_text(
+        HAND_CONFIG.format(port=BY_HAND, pem=pem, host=HOST, task=f"{lab.first.address}:{PUBLISHED}")
+    )
+    return _started(lab, "haproxy", BY_HAND, ["haproxy", "-f", str(config)])
+
+
+def _traefik(lab: LabCluster, pem: Path, program: str) -> contextlib.AbstractContextManager[Contender]:
+    routes = {
+        "http": {
+            "routers": {"web": {"rule": f"Host(`{HOST}`)", "service": "task", "tls": {}}},
+            "services": {
+                "task": {"loadBalancer": {"servers": [{"url": f"http://{lab.first.address}:{PUBLISHED}"}]}}
+            },
+        },
+        "tls": {"certificates": [{"certFile": str(pem), "keyFile": str(pem)}]},
+    }
+    (lab.directory / "traefik.yml").write_text(json.dumps(routes))
+    flags = (
+        f"--entryPoints.web.address=:{TRAEFIK}",
+        f"--providers.file.filename={lab.directory}/traefik.yml",
+        "--accessLog=true",
+        "--global.checkNewVersion=false",
+        "--global.sendAnonymousUsage=false",
+    )
+    return _started(lab, "traefik", TRAEFIK, [program, *flags])
+
+
+def _cpu_seconds(pid: int) -> float:
+    return (
+        sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
+    )
+
+
+def _load(
+    lab: LabCluster, proxy: Contender, options: Sequence[str], requests: int
+) -> tuple[float, float] | None:
+    """Return the requests per second and the proxy's CPU microseconds per request; None if any request failed."""
+    before = _cpu_seconds(proxy.pid)
+    command = ["h2load", *options, f"--requests={requests}", f"--connect-to={lab.first.address}:{proxy.port}"]
+    done = subprocess.run(
+        [*command, f"https://{HOST}:{proxy.port}/"], capture_output=True, text=True, check=False
+    )
+    rate = re.search(r"([\d.]+) req/s", done.stdout)
+    if rate is None or f"status codes: {requests} 2xx" not in done.stdout:
+        return None
+    return float(rate[1]), (_cpu_seconds(proxy.pid) - before) / requests * 1e6
+
+
+def throughput(lab: LabCluster, traefik: str, rounds: int, requests: int) -> None:
+    pem = lab.directory / "bench.pem"
+    subprocess.run(
+        [
+            *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
+            *("-subj", f"/CN={HOST}", "-keyout", str(pem), "-out", str(pem)),
+        ],
+        check=True,
+        capture_output=True,
+    )
+    with contextlib.ExitStack() as stack:
+        proxies = {
+            "HAProxy by hand": stack.enter_context(_by_hand(lab, pem)),
+            "pyswarm": Contender(443, _proxy_pid(lab)),
+        }
+        if traefik:
+            proxies["Traefik"] = stack.enter_context(_traefik(lab, pem, traefik))
+        for protocol, options in LOADS.items():
+            results: dict[str, list[tuple[float, float]]] = {name: [] for name in proxies}
+            for number in range(rounds):
+                for name in list(proxies)[:: 1 if number % 2 else -1]:
+                    result = _load(lab, proxies[name], options, requests)
+                    assert result is not None, f"requests through {name} failed"
+                    results[name].append(result)
+            _print_throughput(protocol, results)
+
+
+def _print_throughput(protocol: str, results: Mapping[str, Sequence[tuple[float, float]]]) -> None:
+    for name, own in results.items():
+        ratios = [mine[0] / hand[0] for mine, hand in zip(own, results["HAProxy by hand"], strict=True)]
+        low, middle, high = statistics.quantiles(ratios)
+        rate, cpu = (statistics.median(column) for column in zip(*own, strict=True))
+        print(
+            f"{protocol:9}{name:16}{rate:8.0f} requests/s, {middle:.2f} of by hand "
+            f"(quartiles {low:.2f} to {high:.2f}), {cpu:.0f} µs of CPU per request"
+        )
+
+
+# ------------------------------------------------------------------------------------------ changes
+
+
+def _poll(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, "the change did not take effect"
+        time.sleep(0.002)
+
+
+def _update(lab: LabCluster, name: str, **changes: object) -> float:
+    """Change a service's spec, and return when the request was sent."""
+
+    async def send() -> float:
+        async with Client.local(lab.run / "pyswarm.sock") as client:
+            service = await client.get(Service, name)
+            sent = time.time()
+            await client.update(service, replace(service.spec, **changes), resolve_image="never")
+            return sent
+
+    return asyncio.run(send())
+
+
+def first_request(lab: LabCluster, rounds: int) -> None:
+    """Time from a second task's RUNNING, by its agent's clock, to its first response through the proxy."""
+    mode, times = lab.service("bench_web").spec.mode, list[float]()
+    for _ in range(rounds):
+        [old] = lab.wait_running("bench_web", 1)
+        _update(lab, "bench_web", mode=replace(mode, replicas=2))
+        _poll(lambda old=old: _get(lab, HOST) not in ((200, old.id), (0, "")))
+        answered = time.time()
+        [new] = [task for task in lab.wait_running("bench_web", 2) if task.id != old.id]
+        times.append(answered - new.status.running_since)
+        _update(lab, "bench_web", mode=mode)
+        until(lambda: len(lab.containers()) == 1, "the second task has stopped")
+    _print_times("From a running task to its first response", times)
+
+
+def one_change(lab: LabCluster, rounds: int, domains: int) -> None:
+    """Time from a request that adds a domain until the proxy redirects its HTTP requests instead of refusing them."""
+    many = [argument for number in range(domains - 1) for argument in ("--domain", f"n{number}.internal")]
+    lab.cli("service", "create", "-d", "--name", "many", "--replicas", "0", *many, "busybox")
+    until(
+        lambda: all(each.state != "pending" for each in lab.ask(Client.domains)), "all have certificates", 600
+    )
+    routes, times, cpu = lab.service("bench_web").spec.domains, list[float](), list[float]()
+    daemons = [lab.pid("manager"), lab.pid("agent"), _proxy_pid(lab)]
+    for number in range(rounds):
+        host, before = f"new{number}.internal", [_cpu_seconds(pid) for pid in daemons]
+        sent = _update(lab, "bench_web", domains=(*routes, Route(host=host)))
+        _poll(lambda host=host: _get(lab, host)[0] == 308)
+        times.append(time.time() - sent)
+        cpu.append(sum(_cpu_seconds(pid) - then for pid, then in zip(daemons, before, strict=True)))
+        time.sleep(0.5)  # for the new domain's certificate, which is another change
+    assert _proxy_pid(lab) == daemons[-1], "the proxy was reloaded"
+    _print_times(f"From adding one domain to {domains} until it is routed", times)
+    _print_times("CPU time of manager, agent and proxy until then", cpu)
+
+
+def _print_times(title: str, seconds: Sequence[float]) -> None:
+    print(f"{title}: median {statistics.median(seconds) * 1000:.0f} ms, longest {max(seconds) * 1000:.0f} ms")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "--traefik", default=shutil.which("traefik") or "", help="the program to compare with"
+    )
+    parser.add_argument("--rounds", type=int, default=21)
+    parser.add_argument("--requests", type=int, default=10_000, help="per round and proxy")
+    parser.add_argument("--domains", type=int, default=500)
+    options = parser.parse_args()
+    if not shutil.which("h2load"):
+        parser.error("h2load is not installed: apt-get install nghttp2-client")
+    if not options.traefik:
+        print("Traefik is left out: pass --traefik with the path of its program (conda-forge has it)")
+    lab = LabCluster("a", 1, 0)
+    try:
+        lab.init()
+        _deploy(lab)
+        throughput(lab, options.traefik, options.rounds, options.requests)
+        first_request(lab, options.rounds)
+        one_change(lab, options.rounds, options.domains)
+        print(f"Load average: {Path('/proc/loadavg').read_text().split()[0]}")
+    finally:
+        lab.leave()
+
+
+if __name__ == "__main__":
+    main()
