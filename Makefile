@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-sizes bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-update bench-sizes bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 .PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
 .PHONY: bench-ingress test-ingress
 
@@ -145,6 +145,9 @@ bench-deploy: deps-dev .venv/installed-dev ## Edit, build, distribute and update
 
 bench-sizes: deps-dev .venv/installed-dev ## Measure how a deploy's cost grows with its ports, networks, secrets and so on (as root)
 	$(BIN)/python benchmarks/sizes.py $(ARGS)
+
+bench-update: deps-dev .venv/installed-dev ## Measure the downtime of a stop-first update with a slow registry (as root)
+	$(BIN)/python benchmarks/update_downtime.py $(ARGS)
 
 bench-network: deps-dev .venv/installed-dev ## Measure throughput, connections and DNS lookups; ARGS=--peer compares with Docker Swarm (as root)
 	$(BIN)/python benchmarks/network_speed.py $(ARGS)

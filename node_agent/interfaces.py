@@ -163,6 +163,8 @@ class ExecRequest:
     argv: tuple[str, ...]
     env: tuple[str, ...] = ()
     user: str = ""
+    groups: tuple[str, ...] = ()
+    """The groups that the container's spec adds to every user, and so to `user`."""
     working_dir: str = ""
     tty: bool = False
     stdin: bool = False

@@ -234,7 +234,7 @@ class Agent:
         )
         session = Session(
             worker=self._worker,
-            answerer=Answers(self._runtime, self._logs, commands),
+            answerer=Answers(self._runtime, self._logs, commands, self._worker.added_groups),
             outbox=self._outbox,
             managers=self._config.managers,
             tls=self._tls,

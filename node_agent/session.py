@@ -387,11 +387,11 @@ class Session:
             async for piece in pieces:
                 yield piece.file, piece.data
 
-    async def docker_socket(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
+    async def docker_socket(self, pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
         """Relay one connection to the managers' Engine API socket. Raises PermissionDenied if this node may not use it,
         and Unavailable while no manager is connected."""
         stub, _ = self._connection()
-        requests = (SocketPiece(data=data) async for data in pieces)
+        requests = (SocketPiece(data=data, task_id=task_id) async for data in pieces)
         answers = stub.duplex("Dispatcher.DockerSocket", requests)
         async with aclosing(answers):
             async for piece in answers:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 
 from node_agent.commands.run import Commands
 from node_agent.interfaces import ExecInput, ExecRequest, LogPort, RuntimePort, Wanted
@@ -35,7 +35,15 @@ BATCHES = 8
 class Answers:
     """The agent's `Answerer`."""
 
-    def __init__(self, runtime: RuntimePort, logs: LogPort, commands: Commands) -> None:
+    def __init__(
+        self,
+        runtime: RuntimePort,
+        logs: LogPort,
+        commands: Commands,
+        added_groups: Callable[[str], tuple[str, ...]] = lambda task_id: (),
+    ) -> None:
+        """`added_groups` returns the supplementary groups in a task's spec."""
+        self._added_groups = added_groups
         self._runtime = runtime
         self._logs = logs
         self._commands = commands
@@ -102,6 +110,7 @@ class Answers:
             argv=start.argv,
             env=start.env,
             user=start.user,
+            groups=self._added_groups(start.task),
             working_dir=start.working_dir,
             tty=start.tty,
             stdin=start.stdin,

@@ -146,6 +146,11 @@ class Worker:
             raise NotFound(f"task {task_id} does not run on this node")
         return supervisor
 
+    def added_groups(self, task_id: str) -> tuple[str, ...]:
+        """See `Supervisor.added_groups`. An unknown task has none."""
+        supervisor = self._supervisors.get(task_id)
+        return supervisor.added_groups if supervisor is not None else ()
+
     def outcomes(self, task_id: str) -> tuple[int, int]:
         """Return the number of health checks run for a task, and how many of them failed."""
         supervisor = self._supervisors.get(task_id)

@@ -614,9 +614,10 @@ async def ending(
     *,
     past: bool,
     marked: bool = False,
+    on_replayed: Callable[[], object] | None = None,
 ) -> AsyncGenerator[EventMessage]:
     """Yield events until the time `end` (Unix seconds; 0 for never). With `past`, wait for past events first: until the
-    stream marks their end if it is `marked`, and otherwise until it goes quiet."""
+    stream marks their end if it is `marked`, and otherwise until it goes quiet. `on_replayed` is called at the mark."""
     import asyncio
 
     quiet = 0.0 if not past else REPLAY if marked else QUIET
@@ -630,6 +631,8 @@ async def ending(
                 return
             if event.action == "replayed":
                 quiet = 0.0
+                if on_replayed is not None:
+                    on_replayed()
             else:
                 yield event
 

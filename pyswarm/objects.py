@@ -412,6 +412,8 @@ class TaskStatus(Message):
     """TCP ports that the image declares with `EXPOSE`, sorted."""
     preflight: PreflightResult | None = None
     """The node's answer to the task's `preflight_for`."""
+    previous_exit_code: int = 0
+    """The exit code of the container's previous process, if the container was restarted in place."""
 
 
 @cache

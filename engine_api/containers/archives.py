@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from aiohttp import web
 
 from engine_api.containers import archive_socket
-from engine_api.containers.logs_stats import find, live
+from engine_api.containers.logs_stats import find, image_of, live
 from engine_api.containers.view import Container
 from engine_api.events.local_events import in_container
 from engine_api.http.progress import body, sent
@@ -89,14 +89,23 @@ def _is_here(call: Call, container: Container) -> bool:
     return container.node in ("", call.backend.config.node_id)
 
 
+async def _user(call: Call, container: Container) -> str:
+    """Return the user that the container's spec or its image names, or ""."""
+    if container.spec.container.user:
+        return container.spec.container.user
+    config = (await image_of(call.client, container)).get("Config")
+    return config.get("User") or "" if config else ""
+
+
 async def put(call: Call) -> web.Response:
+    """Extract an archive. As in dockerd, the files keep the archive's owners, unless `copyUIDGID` gives them to the
+    container's user."""
     container = reached(await find(call.client, call.part("id")))
     any_kind = _is_here(call, container) and not call.flag(
         "noOverwriteDirNonDir"
     )  # agents on other nodes may be older
-    asked = WriteFiles(
-        **container.reference(), path=_path(call), keep=call.flag("copyUIDGID"), any_kind=any_kind
-    )
+    owner = await _user(call, container) if call.flag("copyUIDGID") else ""
+    asked = WriteFiles(**container.reference(), path=_path(call), keep=True, owner=owner, any_kind=any_kind)
     with _named(call):
         if not _is_here(call, container) or not await archive_socket.write(call, asked):
             await node_client.ask(call.client, asked, node=container.node, data=body(call))

@@ -43,7 +43,7 @@ async def create(call: Call) -> web.Response:
     validation.check(body, host)
     own = known.get("Config") or {}
     spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, own)
-    if not any(map(any, host_config.command_line(spec.task.container, own))):
+    if not any(host_config.command_line(spec.task.container, own)):
         raise Invalid("no command specified")
     if share := spec.task.resources.limits.nano_cpus:
         whole = (await call.client.get(Node, "self")).description.resources.nano_cpus

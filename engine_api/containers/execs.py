@@ -209,7 +209,9 @@ async def _run_detached(call: Call, asked: Exec, begun: asyncio.Event) -> None:
 
 async def resize(call: Call) -> web.Response:
     asked = call.request.app[KEY].get(call.part("id"))
-    await asked.session.resize(*call.size())
+    size = call.size()
+    live(await find(call.client, asked.container.id))
+    await asked.session.resize(*size)
     return done()
 
 

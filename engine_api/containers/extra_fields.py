@@ -36,7 +36,10 @@ def leftover(body: Json, shown: Json) -> str:
     if (host.get("NetworkMode") or "").partition(":")[0] in ("default", "container"):
         del host["NetworkMode"]  # shown as the network's name or the container's id instead
     kept = {
-        "Config": _different({name: body.get(name) for name in CONFIG}, shown["Config"]),
+        "Config": {
+            **_different({name: body.get(name) for name in CONFIG}, shown["Config"]),
+            **_unknown_test(body, shown["Config"]),
+        },
         "HostConfig": {
             # The spec keeps both, and anonymous volumes, in one list.
             **{name: None for name in ("Binds", "Mounts") if shown["HostConfig"][name]},
@@ -51,6 +54,12 @@ def leftover(body: Json, shown: Json) -> str:
         },
     }
     return json.dumps(kept, separators=(",", ":")) if any(kept.values()) else ""
+
+
+def _unknown_test(body: Json, shown: Json) -> Json:
+    """Return the health check as it was sent if the spec disables it, because its test is of an unknown kind."""
+    asked, stored = (cast("Json", each.get("Healthcheck") or {}).get("Test") for each in (body, shown))
+    return {"Healthcheck": body["Healthcheck"]} if asked and stored == ["NONE"] != asked else {}
 
 
 def _different(asked: Json, shown: Json) -> dict[str, Any]:

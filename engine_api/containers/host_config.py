@@ -40,6 +40,7 @@ from pyswarm.specs import (
     DeviceRequest,
     Driver,
     EndpointSpec,
+    Healthcheck,
     Mount,
     NetworkAttachmentSpec,
     Placement,
@@ -143,14 +144,14 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
         hostname=text("Hostname"),
         domainname=text("Domainname"),
         env=as_texts(config.get("Env"), "Env"),
-        dir=text("WorkingDir"),
+        dir=text("WorkingDir") and posixpath.normpath(text("WorkingDir")),
         user=text("User"),
         tty=as_bool(config.get("Tty"), "Tty"),
         open_stdin=as_bool(config.get("OpenStdin"), "OpenStdin"),
         stdin_once=as_bool(config.get("StdinOnce"), "StdinOnce"),
         stop_signal=text("StopSignal"),
         stop_grace_period=None if stop is None else _stop_grace_period(as_int(stop, "StopTimeout")),
-        healthcheck=read_healthcheck(config.get("Healthcheck"), "Healthcheck"),
+        healthcheck=_healthcheck(config),
         network_mode="none" if as_bool(config.get("NetworkDisabled"), "NetworkDisabled") else network_mode,
         mounts=_mounts(host, (*as_object(config.get("Volumes"), "Volumes"), *(image.get("Volumes") or ()))),
         hosts=tuple(map(_host, as_texts(host.get("ExtraHosts"), "HostConfig.ExtraHosts"))),
@@ -181,6 +182,14 @@ def links_of(endpoints: Json) -> Sequence[str]:
         for name, value in endpoints.items()
         for link in as_texts(as_object(value, name).get("Links"), f"EndpointsConfig.{name}.Links")
     ]
+
+
+def _healthcheck(config: Json) -> Healthcheck | None:
+    """Read a container's health check. As in dockerd, a test of an unknown kind is accepted and never run."""
+    check = read_healthcheck(config.get("Healthcheck"), "Healthcheck")
+    if check is not None and check.test and check.test[0] not in ("NONE", "CMD", "CMD-SHELL"):
+        return replace(check, test=("NONE",))
+    return check
 
 
 def _words(config: Json, name: str) -> tuple[str, ...] | None:

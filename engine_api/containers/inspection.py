@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from aiohttp import web
 
+from engine_api import structs
 from engine_api.containers import execs, view
 from engine_api.containers.logs_stats import find, image_of
 from engine_api.http import versions
@@ -19,7 +20,11 @@ from pyswarm.remote import node_client
 async def inspect(call: Call) -> web.Response:
     container, known = await both(find(call.client, call.part("id")), call.client.networks())
     image = await image_of(call.client, container)
-    shown = view.inspect(container, {each.id: each for each in known}, image)
+    networks = {each.id: each for each in known}
+    shown = view.inspect(container, networks, image)
+    if container.service is None and container.task is not None:
+        # The container has its task's id, and `docker inspect TASK` asks for a container first.
+        shown = {**structs.task(container.task, networks), **shown}
     shown = dict(view.with_places(shown, call.backend.config.state_dir))
     shown["ExecIDs"] = call.request.app[execs.KEY].unended(container.id) or None
     if versions.asked(call.request.path) < (1, 45):

@@ -115,7 +115,7 @@ async def wait(call: Call) -> web.StreamResponse:
     elif condition == "removed" and container.service is not None:
         status = await _until_removed(client, container, container.service)
     else:
-        status = await end(client, container)
+        status = await end(client, container, or_restart=True)
     await response.write(encoded({"StatusCode": exit_code(status), **error}) + b"\n")
     await response.write_eof()
     return response

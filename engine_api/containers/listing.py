@@ -13,6 +13,7 @@ from engine_api.containers import view
 from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import Container, containers
 from engine_api.http.lists import Entries, Sorted, sent_in_parts
+from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route
 from engine_api.structs.fields import Json
 from pyswarm.api import ListResponse
@@ -31,7 +32,7 @@ OF_IMAGE = ("ancestor", "expose", "label")
 
 
 async def ls(call: Call) -> web.StreamResponse:
-    client, choice, sizes = call.client, _Choice(call), dict[str, Mapping[str, int]]()
+    client, choice, sizes = call.client, _Choice(call, await own_node(call)), dict[str, Mapping[str, int]]()
     (services, first), known = await both(both(client.services(), client.page("task")), client.networks())
     networks, now, sized = {each.id: each for each in known}, call.backend.clock.now(), call.flag("size")
     with closing(Sorted()) as entries:
@@ -68,7 +69,9 @@ def _place(container: Container) -> Place:
 class _Choice:
     """Selects the containers that a request asks for. It must be shown all containers, in any order."""
 
-    def __init__(self, call: Call) -> None:
+    def __init__(self, call: Call, node: str) -> None:
+        """If `node` is set, only that node's containers are selected."""
+        self._node = node
         self._pairs = call.filters()
         container_filters.check(self._pairs)
         self._limit = max(call.number("limit"), 0) or None
@@ -82,7 +85,7 @@ class _Choice:
         self, container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]
     ) -> bool:
         state = container.state
-        if container.auto_remove and state == "exited":
+        if (container.auto_remove and state == "exited") or self._node not in ("", container.node):
             return False
         if self._pairs:
             traits = view.traits(container, networks, images)

@@ -49,6 +49,8 @@ def warnings(host: Json) -> Sequence[str]:
 def signal(name: str) -> int:
     """Return the signal's number. Raises Invalid."""
     try:
+        if re.fullmatch(r"SIG\d+", name.upper()):
+            raise Invalid(name)
         return signal_number(name)
     except Invalid:
         raise Invalid(

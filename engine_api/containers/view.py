@@ -197,7 +197,10 @@ def summary(
         "Labels": {**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         "State": container.state,
         "Status": status,
-        "HostConfig": {"NetworkMode": network_mode(container, attached)},
+        "HostConfig": {
+            "NetworkMode": network_mode(container, attached),
+            **({"Annotations": dict(spec.annotations)} if spec.annotations else {}),
+        },
         "NetworkSettings": {"Networks": attached},
         "Mounts": [mount_point(each) for each in spec.mounts],
     }
@@ -494,7 +497,7 @@ def stats(
         "num_procs": 0,
         "pids_stats": {"current": use.pids},
         "cpu_stats": _processors(use, cores),
-        "precpu_stats": _processors(before, cores) if before is not None else _processors(_NOTHING, cores),
+        "precpu_stats": _processors(before, cores) if before is not None else _processors(_NOTHING, 0),
         "memory_stats": {"usage": use.memory, "limit": use.memory_limit, "stats": {}},
         "networks": {
             "eth0": {

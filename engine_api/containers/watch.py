@@ -6,6 +6,7 @@ import asyncio
 import re
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
+from dataclasses import replace
 
 from engine_api import resumable_streams
 from engine_api.containers.view import Container
@@ -38,10 +39,11 @@ def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[Even
     return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 
-async def end(client: Client, container: Container) -> TaskStatus:
+async def end(client: Client, container: Container, *, or_restart: bool = False) -> TaskStatus:
     """Wait for the container's current run to end (or its next run, if it is not running) and return the final
-    status."""
+    status. With `or_restart`, a restart in place also ends the wait, with the exit code of the previous process."""
     now = container.task
+    started = {now.id: now.status.started_at} if now is not None else {}
     inclusive = now is not None and not terminal(now.status.state)
     key, id = ("service", container.id) if container.service is not None else ("id", container.id)
     async with aclosing(changes(client, "task", key, id)) as events:
@@ -53,6 +55,9 @@ async def end(client: Client, container: Container) -> TaskStatus:
                 continue
             if terminal(task.status.state) or event.action == "remove":
                 return task.status
+            if or_restart and started.get(task.id, 0) not in (0, task.status.started_at):
+                return replace(task.status, exit_code=task.status.previous_exit_code)
+            started[task.id] = task.status.started_at
     raise NotFound(f"No such container: {container.id}")
 
 

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from engine_api.containers.view import Container
 from engine_api.events.to_json import NOUNS, Message, Watched, message, messages, watched
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
-from pyswarm.objects import Network, Service
+from pyswarm.objects import Network, Object, Service, Task
 
 
 class Memory:
     """The last known state of the cluster's objects, needed to describe each change as a Docker event."""
 
-    def __init__(self) -> None:
+    def __init__(self, node: str = "") -> None:
+        """If `node` is set, the containers of other nodes cause no events."""
+        self._node = node
         self._watched: dict[str, Watched] = {}
         self._names: dict[str, tuple[str, str]] = {}
         """Kind and name by object id."""
@@ -58,7 +61,12 @@ class Memory:
         self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
         if event.action == "remove":
             self._forget(event.id)
-        return told
+        return [] if self._elsewhere(obj) else told
+
+    def _elsewhere(self, obj: Object) -> bool:
+        if isinstance(obj, Service) and obj.spec.standalone:
+            return self._node not in ("", Container(task=None, service=obj).node)
+        return isinstance(obj, Task) and self._node not in ("", obj.node_id)
 
     def _forget_missing(self, time: float) -> list[Message]:
         """Return removal events for objects that disappeared while there was no leader. Only their names are known."""

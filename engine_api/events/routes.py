@@ -7,13 +7,14 @@ import json
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 
 from aiohttp import web
 
 from engine_api.events.local_events import KEY
 from engine_api.events.object_cache import Memory
 from engine_api.events.to_json import Message, checked, passes
+from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route, begun, caller
 from pyswarm.client import ending
 from pyswarm.concurrency import run_concurrently
@@ -22,8 +23,8 @@ from pyswarm.remote.resuming import RetryWindow
 
 EARLIEST = 1e-6
 """A time before all events, other than the 0 that means none."""
-PAST = 0.5
-"""Seconds to wait for the cluster's past events, so that they can be merged in order with this process's."""
+PAST = 30.0
+"""The most seconds to wait for the cluster's past events, so that they can be merged in order with this process's."""
 
 
 async def events(call: Call) -> web.StreamResponse:
@@ -38,6 +39,8 @@ async def events(call: Call) -> web.StreamResponse:
     person = caller(call.request)
     # Local events are not attributed to stacks, so they cannot be filtered by a user's permissions.
     stranger = person is not None and person.role == "user"
+    node = await own_node(call)
+    stranger = stranger or node not in ("", call.backend.config.node_id)  # they happen on this node
 
     async def write(message: Message) -> None:
         if passes(message, filters):
@@ -45,22 +48,25 @@ async def events(call: Call) -> web.StreamResponse:
 
     with known.listen() as deeds:
         past = deque(known.since(since) if since and not stranger else ())
+        replayed, last = asyncio.Event(), (call.moment("until") or math.inf) * 1e9
 
         async def of_clients() -> None:
-            await asyncio.sleep(PAST if past else 0)
-            await _until(past, math.inf, write)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PAST if past else 0):
+                    await replayed.wait()
+            await _until(past, last, write)
             async for message in deeds:
                 if not stranger:
                     await write(message)
 
-        async with aclosing(_of_the_cluster(call)) as changes:
+        async with aclosing(_of_the_cluster(call, node, replayed)) as changes:
             await anext(changes, None)  # the stream may already have ended
             response = await begun(call, "application/json")
             async with run_concurrently(of_clients()):
                 async for message in changes:
                     await _until(past, message["timeNano"], write)
                     await write(message)
-                await _until(past, (call.moment("until") or math.inf) * 1e9, write)
+                await _until(past, last, write)
     await response.write_eof()
     return response
 
@@ -77,11 +83,12 @@ async def _until(past: deque[Message], moment: float, write: Callable[[Message],
         await write(past.popleft())
 
 
-async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
+async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:
     """Yield the events of the cluster's objects, across leader changes. The first message is empty and marks the point
-    from which nothing is missed."""
+    from which nothing is missed. If `node` is set, the containers of other nodes are left out. `replayed` is
+    set after the past events."""
     since, until = _since(call), call.moment("until")
-    memory, retries = Memory(), RetryWindow()
+    memory, retries = Memory(node), RetryWindow()
     if since:
         await memory.recall(call.client)
         memory.begun = True
@@ -93,7 +100,14 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
         )
         try:
             async with aclosing(
-                ending(source, until, call.backend.clock.now, past=bool(since), marked=True)
+                ending(
+                    source,
+                    until,
+                    call.backend.clock.now,
+                    past=bool(since),
+                    marked=True,
+                    on_replayed=replayed.set,
+                )
             ) as changes:
                 async for event in changes:
                     retries.reset()

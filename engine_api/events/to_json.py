@@ -4,16 +4,21 @@ states. Pure."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from signal import SIGKILL, SIGTERM
 from typing import Any
 
 from engine_api.containers.view import Container, labels
 from pyswarm.api import EventMessage
 from pyswarm.docker.filters import Filters, by_key, met
 from pyswarm.docker.labels import carries
+from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
 from pyswarm.specs import Mount
 from pyswarm.status.standalone import is_standalone
+from pyswarm.status.tasks import wanted
+from pyswarm.validation.signals import signal_number
 
 Watched = Mapping[str, str]
 """The attributes that an update event reports: `replicas` becomes `replicas.old` and `replicas.new`."""
@@ -66,6 +71,7 @@ def watched(obj: Object | None) -> Watched:
                 "health": obj.status.health,
                 "paused": "yes" if obj.status.paused else "",
                 "began": str(obj.status.started_at or ""),
+                "signalled": "yes" if not wanted(obj) and not obj.evicted and _stage(obj) == "start" else "",
             }
         case _:
             return {}
@@ -136,7 +142,10 @@ def _of_container(
         return []
     now, former = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
     stages = _STAGES[_STAGES.index(former["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
-    actions = [word for stage in stages for word in _steps(container, stage)]
+    signalled = bool(former.get("signalled"))
+    actions = [word for stage in stages for word in _steps(container, stage, signalled=signalled)]
+    if now["signalled"] and not signalled:
+        actions.append("kill")
     if former["stage"] == now["stage"] == "start" and former["began"] != now["began"]:
         actions += ["kill", "die", "stop", "start", "restart"]
     if now["health"] not in ("", "starting", former["health"]):
@@ -145,20 +154,31 @@ def _of_container(
         actions.append("pause" if now["paused"] else "unpause")
     told = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
     if event.action == "remove" and now["stage"] == "start":
-        told += _taken_away(container, networks, event.time)
+        told += _taken_away(container, networks, event.time, signalled=signalled or "kill" in actions)
     if event.action == "remove" and now["stage"] and container.service is None:
         told.append(container_message(container, "destroy", event.time))
     return told
 
 
-def _taken_away(container: Container, networks: Mapping[str, Network], time: float) -> list[Message]:
+def _taken_away(
+    container: Container, networks: Mapping[str, Network], time: float, *, signalled: bool
+) -> list[Message]:
     """Return the events for a container whose record is removed as it exits, so that its exit code is unknown. Assumes
-    that it died of the signal sent: SIGKILL for a standalone container, SIGTERM for a service's."""
+    that it died of the signal sent: SIGKILL for a standalone container, the stop signal for a service's."""
     assert container.task is not None, "a container that ran has a task"
-    signal = 9 if container.service is not None else 15
+    signal = SIGKILL if container.service is not None else _stop_signal(container)
     task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
-    kill = container_message(container, "kill", time, {"signal": str(signal)})
-    return [kill, *_with_causes(replace(container, task=task), "die", networks, time)]
+    kill = [] if signalled else [container_message(container, "kill", time, {"signal": f"{signal:d}"})]
+    return [*kill, *_with_causes(replace(container, task=task), "die", networks, time)]
+
+
+def _stop_signal(container: Container) -> int:
+    """Return the signal with which a container is stopped. A standalone container that is being removed is killed."""
+    if container.service is not None and container.service.pending_delete:
+        return SIGKILL
+    with suppress(Invalid):
+        return signal_number(container.spec.container.stop_signal)
+    return SIGTERM
 
 
 def _with_causes(
@@ -206,8 +226,8 @@ def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, s
     }
 
 
-def _steps(container: Container, stage: str) -> Sequence[str]:
-    """Return Docker's event actions for a container entering a stage."""
+def _steps(container: Container, stage: str, *, signalled: bool) -> Sequence[str]:
+    """Return Docker's event actions for a container entering a stage. `signalled`: its `kill` was sent earlier."""
     status = container.status
     if stage == "create" and container.service is not None:
         return ()  # its create event was sent when its record was created
@@ -215,7 +235,7 @@ def _steps(container: Container, stage: str) -> Sequence[str]:
         return (stage,)
     stopped = status.state == TaskState.SHUTDOWN
     return (
-        *(("kill",) if stopped else ()),
+        *(("kill",) if stopped and not signalled else ()),
         *(("oom",) if status.oom_killed else ()),
         "die",
         *(("stop",) if stopped else ()),
@@ -229,8 +249,9 @@ def container_message(
     image = container.spec.container.image.partition("@")[0]
     status = container.status
     ran = max(0, int((status.finished_at or time) - status.started_at))
-    code = {"exitCode": str(status.exit_code or 0), "execDuration": str(ran)} if action == "die" else {}
-    signal = {"signal": "15"} if action == "kill" else {}
+    exit_code = status.exit_code if status.exit_code is not None else status.previous_exit_code
+    code = {"exitCode": str(exit_code), "execDuration": str(ran)} if action == "die" else {}
+    signal = {"signal": f"{_stop_signal(container):d}"} if action == "kill" else {}
     told = {**labels(container), "image": image, "name": container.name, **code, **signal, **(more or {})}
     whole = message("container", action, container.id, told, time, "local")
     return {"status": action, "id": container.id, "from": image, **whole}

@@ -13,6 +13,7 @@ from engine_api.containers.listing import with_size
 from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import containers
 from engine_api.http.request import Call, Route, answer
+from engine_api.routes.images import with_virtual_size
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
@@ -36,7 +37,7 @@ async def df(call: Call) -> web.Response:
     if "image" in wanted:
         users = Counter(view.image_id(each, images.get(view.image_name(each), {})) for each in everything)
         found["Images"] = [
-            {"ParentId": "", **image, "VirtualSize": image["Size"], "Containers": users[image["Id"]]}
+            with_virtual_size(call, {"ParentId": "", **image, "Containers": users[image["Id"]]})
             for image in await node_client.ask(client, ListImages(users=False))
         ]
     if "container" in wanted:

@@ -49,7 +49,18 @@ async def ls(call: Call) -> web.Response:
     pairs = call.filters()
     if name := call.text("filter"):
         pairs = (*pairs, ("reference", name))
-    return answer([_summary(each) for each in structs.select_images(found, pairs, call.backend.clock.now())])
+    selected = structs.select_images(found, pairs, call.backend.clock.now())
+    return answer([with_virtual_size(call, _summary(each)) for each in selected])
+
+
+def with_virtual_size(call: Call, image: Image) -> Image:
+    """Add the field that API versions before 1.44 have, and remove it for later ones."""
+    current = {name: value for name, value in image.items() if name != "VirtualSize"}
+    return (
+        {**current, "VirtualSize": image.get("Size", 0)}
+        if versions.asked(call.request.path) < (1, 44)
+        else current
+    )
 
 
 def _summary(found: Image) -> Image:
@@ -57,7 +68,6 @@ def _summary(found: Image) -> Image:
         "ParentId": "",
         **found,
         "Containers": -1,
-        "VirtualSize": found.get("Size", 0),
         "Labels": found.get("Labels") or None,
     }
 
@@ -86,7 +96,9 @@ async def _inspected(call: Call, name: str) -> Image:
 async def inspect(call: Call) -> web.Response:
     name = await _name(call)
     found = await _inspected(call, name)
-    return answer(structs.image(found, former=versions.asked(call.request.path) < (1, 45)))
+    return answer(
+        with_virtual_size(call, structs.image(found, former=versions.asked(call.request.path) < (1, 45)))
+    )
 
 
 async def history(call: Call) -> web.Response:
@@ -119,7 +131,7 @@ async def remove(call: Call) -> web.Response:
         return answer(await node_client.ask(call.client, asked))
     except Conflict as error:
         users = await _users(call, image, await call.client.tasks([("node", call.backend.config.node_id)]))
-        raise Conflict(_conflict(name, image, users) or str(error)) from None
+        raise Conflict(_conflict(name, image, users, forced=asked.force) or str(error)) from None
 
 
 async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
@@ -130,7 +142,7 @@ async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Co
     return sorted(users, key=lambda each: not each.running)
 
 
-def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
+def _conflict(name: str, image: Image, users: Sequence[Container], *, forced: bool = False) -> str:
     """Return why an image cannot be removed, in the wording that Docker's clients match on, or "" if the reason is
     unknown."""
     id = image["Id"].removeprefix("sha256:")
@@ -146,7 +158,8 @@ def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
             f'conflict: unable to remove repository reference "{name}" (must force) - container {user} is using its '
             f"referenced image {id[:12]}"
         )
-    force, state = ("cannot", "running") if users[0].running else ("must", "stopped")
+    force = "cannot" if users[0].running or forced else "must"
+    state = "running" if users[0].running else "stopped"
     return f"conflict: unable to delete {id[:12]} ({force} be forced) - image is being used by {state} container {user}"
 
 

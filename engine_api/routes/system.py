@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from aiohttp import web
 
 from engine_api import structs
+from engine_api.containers.view import containers
 from engine_api.http import versions
+from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route, answer, refusal
 from engine_api.routes.swarm import has_left
 from engine_api.structs.issuers import with_issuer
@@ -59,12 +62,15 @@ async def info(call: Call) -> web.Response:
         alone = InfoResponse(version=__version__, node_id=config.node_id, node_addr=config.advertise_addr)
         return answer(structs.info(alone, None, "locked", manager=False))
     found = await call.client.info()
-    own = await call.client.get(Node, "self")
+    node = await own_node(call)
+    own = await call.client.get(Node, node or "self")
+    if node:
+        found = replace(found, node_id=own.id, node_addr=own.status.addr)
     images = await node_client.ask(call.client, ListImages(all=True, users=False))
     shown: dict[str, Any] = {
-        **structs.info(found, own),
+        **structs.info(found, own, manager=not node or own.role == "manager"),
         **_DOCKERS,
-        **await _containers(call, found),
+        **await (_containers_on(call, node) if node else _containers(call, found)),
         "Images": len(images),
         "Plugins": _plugins(own),
     }
@@ -84,6 +90,19 @@ async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
     runs = await call.client.tasks(standalone) if standalone else ()
     count = found.tasks - len(runs) + len(standalone)
     return {"Containers": count, "ContainersStopped": max(0, count - found.tasks_running)}
+
+
+async def _containers_on(call: Call, node: str) -> Mapping[str, int]:
+    """Return the container counts of one node."""
+    found = containers(await call.client.services(), await call.client.tasks([("node", node)]))
+    states = [each.state for each in found if each.node == node]
+    running, paused = states.count("running"), states.count("paused")
+    return {
+        "Containers": len(states),
+        "ContainersRunning": running,
+        "ContainersPaused": paused,
+        "ContainersStopped": len(states) - running - paused,
+    }
 
 
 _NO_SWARM: Mapping[str, Any] = {

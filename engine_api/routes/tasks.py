@@ -59,7 +59,7 @@ async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
 def _is_standalone(task: Task, service: Service | None) -> bool:
     """Return whether the task belongs to a standalone container. If the container was removed, only the task's layer
     shows this."""
-    return is_standalone(task) or (service is not None and service.spec.standalone)
+    return is_standalone(task) or (service is not None and bool(service.spec.standalone))
 
 
 async def inspect(call: Call) -> web.Response:

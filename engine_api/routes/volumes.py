@@ -12,7 +12,7 @@ from aiohttp import web
 from engine_api import structs
 from engine_api.containers.view import Container, containers
 from engine_api.http.request import Call, Route, answer, done
-from pyswarm.api.node_commands import ListVolumes
+from pyswarm.api.node_commands import ListVolumes, MakeVolume
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.docker.filters import by_key, met
@@ -85,7 +85,8 @@ async def _found(client: Client, name: str) -> Row:
 
 
 async def create(call: Call) -> web.Response:
-    """Create a volume. As in Docker, an existing volume with that name is returned instead."""
+    """Create a volume, and its directory on this node. As in Docker, an existing volume with that name is returned
+    instead."""
     spec = structs.volume_spec(await call.body() or {})
     if spec.driver.name not in ("", "local"):
         name = spec.driver.name
@@ -96,6 +97,9 @@ async def create(call: Call) -> web.Response:
     with suppress(NotFound):
         return answer(await _found(call.client, spec.name), 201)
     made = cast("Volume", await call.client.create(spec))
+    if not spec.driver.options:
+        with suppress(PyswarmError):  # otherwise the first container that mounts it creates the directory
+            await node_client.ask(call.client, MakeVolume(name=spec.name, labels=spec.labels))
     return answer(await _found(call.client, made.spec.name), 201)
 
 

@@ -18,7 +18,6 @@ from manager.control.desired import (
 )
 from manager.control.removal import users_of
 from manager.control.retry import retry_failed
-from manager.control.sockets import notes_on_sockets
 from manager.control.volumes import notes_on_protection, notes_on_volumes, with_new_spec
 from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
@@ -49,6 +48,7 @@ from pyswarm.specs import (
     domain_secrets,
     with_container,
 )
+from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.validation import validate, volume_groups
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
@@ -140,7 +140,7 @@ class Builder:
         problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
         if problems:
             raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
-        warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(tx.view, there)]
+        warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(list(tx.view.nodes()), there)]
         warnings += notes_on_protection(tx.view, request.volumes)
         changed = {action.id for action in actions if action.action != "unchanged"}
         warnings += data_warnings(tx.view, (service for service in there if service.id in changed))

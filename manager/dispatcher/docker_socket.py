@@ -19,6 +19,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
 from pyswarm.status import docker_socket
+from pyswarm.transport.calling_task import socket_for
 
 log = logging.getLogger(__name__)
 
@@ -41,6 +42,10 @@ class DockerSocket:
     async def serve(self, node_id: str, pieces: AsyncIterator[SocketPiece]) -> AsyncGenerator[SocketPiece]:
         """Relay one connection until both ends have closed it. Raises PermissionDenied or Unavailable."""
         await self._controller.read(lambda view: check(view, node_id))
+        first = await anext(pieces, SocketPiece())
+        await self._controller.read(
+            lambda view: check(view, node_id)
+        )  # the client may have been silent for long
         talks = self._talks.setdefault(node_id, set())
         if len(talks) >= MOST:
             raise Unavailable(
@@ -48,11 +53,15 @@ class DockerSocket:
             )
         if self._path is None:
             raise Unavailable("this manager does not serve the Docker socket")
+        connection = socket_for(first.task_id)
         try:
-            reader, writer = await asyncio.open_unix_connection(str(self._path))
+            connection.connect(str(self._path))  # a Unix socket connects at once, or not at all
+            reader, writer = await asyncio.open_unix_connection(sock=connection)
         except OSError as error:
+            connection.close()
             raise Unavailable(f"cannot connect to the manager's Docker socket: {error.strerror}") from error
         talks.add(writer)
+        writer.write(first.data)
         try:
             async with run_concurrently(_hand_on(pieces, writer)):
                 with contextlib.suppress(ConnectionError):

@@ -1,6 +1,6 @@
 """A helper process that accesses a container's files and processes after changing its root to the container's.
 
-Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [any-kind] [handed-over] | ps`.
+Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over] | ps`.
 
 PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it.
 
@@ -156,31 +156,45 @@ def base_name(path: str) -> str:
     return posixpath.basename(path.rstrip("/")) or "/"
 
 
-def read(path: str, target: BinaryIO) -> None:
-    """Write an archive of the file or directory."""
+def read(path: str, target: BinaryIO, *, rooted: bool = False) -> None:
+    """Write an archive of the file or directory. With `rooted`, an archive of `/` has an entry for `/` and absolute
+    names, as dockerd's has."""
     os.lstat(path)
     name = base_name(path)
     with tarfile.open(fileobj=target, mode="w|", **_WIDE) as tar:
         if name != "/":
             tar.add(path, arcname=name)
             return
+        if rooted:
+            tar.add("/", recursive=False, filter=_rooted)
         for each in sorted(Path("/").iterdir()):
-            tar.add(each, arcname=each.name, recursive=each.name not in _KERNELS)
+            recursive = each.name not in _KERNELS
+            tar.add(each, arcname=each.name, recursive=recursive, filter=_rooted if rooted else None)
+
+
+def _rooted(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    member.name = absolute(member.name)
+    if member.islnk():
+        member.linkname = absolute(member.linkname)
+    return member
 
 
 _KERNELS = ("dev", "proc", "sys")
 """Kernel file systems, whose contents are left out of an archive."""
 
 
-def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
-    """Extract an archive into a directory. The files are owned by root, unless `keep` preserves their owners."""
+def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, owner: str = "") -> None:
+    """Extract an archive into a directory. The files belong to `owner` (`UID:GID`), or else to root, unless `keep`
+    preserves their owners."""
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise Refused("Invalid", "extraction point is not a directory")
     stream = ForwardOnlyReader(source)
+    if not stream.peek(1):
+        return
     with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
         for member in tar:
-            if not keep:
-                member.uid = member.gid = 0
+            if owner or not keep:
+                member.uid, member.gid = map(int, (owner or "0:0").split(":"))
             _make_way(member, path, any_kind)
             _unpack(tar, member, path)
 
@@ -266,12 +280,13 @@ def main(arguments: Sequence[str]) -> int:
         if verb == "stat":
             sys.stdout.write(json.dumps(describe(path)))
         elif verb == "read":
-            read(path, sys.stdout.buffer)
+            read(path, sys.stdout.buffer, rooted="mounts" in place)  # an export has no mounts
         elif verb == "write":
             how = arguments[3:]
             handed = "handed-over" in how
+            owner = next((word.removeprefix("owner=") for word in how if word.startswith("owner=")), "")
             with handed_over(socket.socket(fileno=0)) if handed else nullcontext(sys.stdin.buffer) as source:
-                write(path, source, keep="keep" in how, any_kind="any-kind" in how)
+                write(path, source, keep="keep" in how, any_kind="any-kind" in how, owner=owner)
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0

@@ -15,6 +15,7 @@ from typing import Any
 
 from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, Place, Target
+from node_agent.runtime import users
 from node_agent.storage.mounts import open_in_root
 from pyswarm.concurrency import ending, filled
 from pyswarm.errors import Conflict, Invalid, named
@@ -71,10 +72,12 @@ class Files:
                     connection.close()
                     await _ended(process)
 
-    async def write_from(self, name: str, asked: Target, path: str, *, how: Sequence[str]) -> None:
+    async def write_from(
+        self, name: str, asked: Target, path: str, *, how: Sequence[str], owner: str = ""
+    ) -> None:
         """Like `write`, but the helper reads the archive directly from the named socket."""
-        words = ("write", path, *how, "handed-over")
         async with self._reach.files(asked) as place:
+            words = ("write", path, *how, *_owner(place, owner), "handed-over")
             with self._connected(name) as connection:
                 async with _running(_seen(place), *words, input=connection) as process:
                     connection.close()
@@ -97,11 +100,14 @@ class Files:
         return connection
 
     async def write(
-        self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str]
+        self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str], owner: str = ""
     ) -> None:
-        """Extract a tar archive into a directory. For `how`, see `archive_helper`. Raises NotFound or Invalid."""
-        words = ("write", path, *how)
-        async with self._reach.files(asked) as place, _running(_seen(place), *words) as process:
+        """Extract a tar archive into a directory. For `how`, see `archive_helper`. `owner` is a user of the container
+        who gets the files. Raises NotFound or Invalid."""
+        async with (
+            self._reach.files(asked) as place,
+            _running(_seen(place), "write", path, *how, *_owner(place, owner)) as process,
+        ):
             assert process.stdin is not None, "it has a pipe"
             try:
                 async for piece in pieces:
@@ -111,6 +117,14 @@ class Files:
             except ConnectionError:
                 pass  # the helper has failed; `_ended` raises its error
             await _ended(process)
+
+
+def _owner(place: Place, name: str) -> Sequence[str]:
+    """Return the helper's argument that gives files to a user of the container, if one is named. Raises Invalid."""
+    if not name:
+        return ()
+    user = users.in_root(str(place.root), name)
+    return (f"owner={user.uid}:{user.gid}",)
 
 
 def _described(root: Path, path: str) -> Any:

@@ -116,9 +116,11 @@ class ContainerCommands:
     async def _write(self, asked: ask.WriteFiles, exchange: Exchange) -> ask.Nothing:
         how = [word for word, said in (("keep", asked.keep), ("any-kind", asked.any_kind)) if said]
         if asked.socket:
-            await self._files.write_from(asked.socket, target(asked), asked.path, how=how)
+            await self._files.write_from(asked.socket, target(asked), asked.path, how=how, owner=asked.owner)
         else:
-            await self._files.write(target(asked), asked.path, exchange.received(), how=how)
+            await self._files.write(
+                target(asked), asked.path, exchange.received(), how=how, owner=asked.owner
+            )
         return {}
 
     async def _changes(self, asked: ask.Changes, exchange: Exchange) -> list[ask.Struct]:

@@ -15,13 +15,14 @@ from pathlib import Path
 from pyswarm.concurrency import first_result
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import SOCKET_GROUP
+from pyswarm.transport.calling_task import calling_task
 from pyswarm.transport.local_socket import gid_of, lets_in, listen
 
 log = logging.getLogger(__name__)
 
 PIECE = 64 * 1024
-Dial = Callable[[AsyncIterator[bytes]], AsyncGenerator[bytes]]
-"""Sends bytes to the managers' socket and yields the response bytes."""
+Dial = Callable[[AsyncIterator[bytes], str], AsyncGenerator[bytes]]
+"""Sends bytes to the managers' socket on behalf of a task, and yields the response bytes."""
 
 
 class DockerRelay:
@@ -66,15 +67,15 @@ class DockerRelay:
                 connection, _ = await loop.sock_accept(listening)
                 if lets_in(connection, group):
                     reader, writer = await asyncio.open_unix_connection(sock=connection)
-                    talks.create_task(self._talk(reader, writer))
+                    talks.create_task(self._talk(reader, writer, calling_task(connection)))
                 else:
                     connection.close()
 
-    async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task_id: str) -> None:
         """Relay one connection. If it cannot reach the managers, respond with an error in the Engine API's format."""
         begun = False
         try:
-            async with contextlib.aclosing(self._dial(_pieces(reader))) as answers:
+            async with contextlib.aclosing(self._dial(_pieces(reader), task_id)) as answers:
                 async for data in answers:
                     begun = True
                     writer.write(data)

@@ -9,7 +9,6 @@ import asyncio
 import bz2
 import gzip
 import hashlib
-import io
 import json
 import lzma
 import shutil
@@ -20,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
+from node_agent.images import oci_layout
 from node_agent.images.library import Library
 from node_agent.images.manifests import proven
 from node_agent.images.naming import meant
@@ -58,11 +58,8 @@ class Archives:
                     "push", image.id, f"docker-archive:{made[-1]}{_named(image, reference)}"
                 )
                 known[image.id] = self._known(image)
-            if len(made) == 1:
-                made[0].replace(target)
-            else:
-                await asyncio.to_thread(merge, made, target)
-        await asyncio.to_thread(_add, target, KNOWN, json.dumps(known).encode())
+            archives = {path: await asyncio.to_thread(_index, path) for path in made}
+            await asyncio.to_thread(oci_layout.merge, archives, target, {KNOWN: known})
 
     def _known(self, image: StoredImage) -> Mapping[str, Any]:
         manifests = self._store.manifests(image).values()
@@ -143,13 +140,6 @@ def _named(image: StoredImage, reference: str) -> str:
     return ""
 
 
-def _add(archive: Path, name: str, data: bytes) -> None:
-    with tarfile.open(archive, "a") as out:
-        entry = tarfile.TarInfo(name)
-        entry.size = len(data)
-        out.addfile(entry, io.BytesIO(data))
-
-
 def _read(path: Path, name: str) -> object:
     """Return the contents of a JSON file in an archive. Raises Invalid if it is missing."""
     try:
@@ -169,21 +159,6 @@ def _read_known(path: Path) -> Mapping[str, Any]:
     except Invalid:
         return {}
     return cast("Mapping[str, Any]", found) if isinstance(found, dict) else {}
-
-
-def merge(archives: Sequence[Path], target: Path) -> None:
-    """Merge archives into one. Shared layers are stored once."""
-    images: list[dict[str, Any]] = []
-    seen: set[str] = {INDEX, KNOWN, "repositories"}
-    with tarfile.open(target, "w") as out:
-        for path in archives:
-            images += _index(path)
-            with tarfile.open(path) as source:
-                for member in source:
-                    if member.name not in seen:
-                        seen.add(member.name)
-                        out.addfile(member, source.extractfile(member) if member.isfile() else None)
-    _add(target, INDEX, json.dumps(images).encode())
 
 
 def names(archive: Path) -> Sequence[Sequence[str]]:

@@ -196,13 +196,15 @@ class Builder:
 
     async def take(self, files: Path, made: ImageMetadata) -> str:
         """Create an image from an archive of a root file system (`docker import`), and return the id."""
-        if not await asyncio.to_thread(tarfile.is_tarfile, files):
+        empty = not (await asyncio.to_thread(files.stat)).st_size
+        if not empty and not await asyncio.to_thread(tarfile.is_tarfile, files):
             raise Invalid(
                 "this is not an archive of files (tar, which may be compressed by gzip, bzip2 or xz)"
             )
 
         async def fill(container: str) -> None:
-            await self._buildah.run("add", "--quiet", container, str(files), "/")
+            if not empty:
+                await self._buildah.run("add", "--quiet", container, str(files), "/")
 
         return await self._filled("scratch", fill, made)
 

@@ -26,7 +26,7 @@ def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> J
             raise Invalid(f"working_dir: {request.working_dir!r} must begin with /")
         process["cwd"] = request.working_dir
     if request.user:
-        process["user"] = _user(pid, request.user)
+        process["user"] = _user(pid, request.user, request.groups)
     names: Sequence[str] = own["capabilities"]["bounding"]
     if request.privileged:
         names = [name for name in capabilities.ALL if name in held]
@@ -37,9 +37,11 @@ def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> J
     return process
 
 
-def _user(pid: int, text: str) -> Json:
+def _user(pid: int, text: str, groups: Sequence[str]) -> Json:
     user = users.of_process(pid, text)
-    return {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)}
+    added = (users.of_process(pid, f"{user.uid}:{name}").gid for name in groups)
+    gids = dict.fromkeys((user.gid, *user.groups, *added))
+    return {"uid": user.uid, "gid": user.gid, "additionalGids": list(gids)}
 
 
 def _environment(own: Sequence[str], request: ExecRequest) -> list[str]:

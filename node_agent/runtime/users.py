@@ -72,7 +72,11 @@ def _groups(group: str) -> list[tuple[list[str], int]]:
 
 def of_process(pid: int, text: str) -> User:
     """Resolve a user with the files of the container in which `pid` runs."""
-    root = f"/proc/{pid}/root"
+    return in_root(f"/proc/{pid}/root", text)
+
+
+def in_root(root: str, text: str) -> User:
+    """Resolve a user with the files of the container whose root directory is `root`."""
     return resolve(text, read_inside(root, "etc/passwd"), read_inside(root, "etc/group"))
 
 

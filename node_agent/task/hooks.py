@@ -11,12 +11,15 @@ from pyswarm.errors import PyswarmError
 from pyswarm.specs import Hook
 
 
-async def run(runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeout: float) -> str:
+async def run(
+    runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeout: float, groups: tuple[str, ...] = ()
+) -> str:
     """Run a lifecycle hook in the container. Returns an error message, or "" on success."""
     request = ExecRequest(
         argv=hook.command,
         env=hook.env,
         user=hook.user,
+        groups=groups,
         working_dir=hook.working_dir,
         privileged=hook.privileged,
     )

@@ -128,6 +128,12 @@ class Supervisor:
         return DEFAULT_GRACE if said is None else said
 
     @property
+    def added_groups(self) -> tuple[str, ...]:
+        """The supplementary groups that the task's spec gives to every process in the container."""
+        spec = self.task.spec.container
+        return (*spec.groups, *spec.group_add)
+
+    @property
     def stopping(self) -> bool:
         return lifecycle.stopping(self.desired)
 
@@ -412,8 +418,8 @@ class Supervisor:
             with self._marked_restarting():
                 await self._thaw()
                 await self._pre_stop(waiter)
-                await self._terminate(waiter, self._restart_how)
-                await self._run_again(TaskState.RUNNING, message="restarted")
+                exit_ = await self._terminate(waiter, self._restart_how)
+                await self._run_again(TaskState.RUNNING, exit_, message="restarted")
             asked.set_result(None)
         except BaseException as error:
             asked.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
@@ -431,7 +437,7 @@ class Supervisor:
         finally:
             mark.unlink(missing_ok=True)
 
-    async def _run_again(self, state: TaskState, **changes: Any) -> None:
+    async def _run_again(self, state: TaskState, exit_: Exit, **changes: Any) -> None:
         """Start a new process in the container that has exited, keeping its writable layer, addresses and ports."""
         self.container = "present"
         await self._runtime.delete(self.id)
@@ -442,7 +448,9 @@ class Supervisor:
                 raise _Failed(error)
             changes["running_since"] = self._clock.now()
         health = "" if self._health_policy() is None else "starting"
-        self._set(state, pid=pid, started_at=started_at, health=health, **changes)
+        self._set(
+            state, pid=pid, started_at=started_at, health=health, previous_exit_code=exit_.code, **changes
+        )
 
     async def _restart_offline(self, state: TaskState, exit_: Exit) -> bool:
         """Restart a container that ended in `state` if no manager can replace it. Returns whether it was restarted."""
@@ -458,7 +466,10 @@ class Supervisor:
         with self._marked_restarting():
             await unbroken(
                 self._run_again(
-                    self.status.state, message=message, offline_restarts=self.status.offline_restarts + 1
+                    self.status.state,
+                    exit_,
+                    message=message,
+                    offline_restarts=self.status.offline_restarts + 1,
                 )
             )
         return True
@@ -535,7 +546,9 @@ class Supervisor:
 
     async def hook(self, hook: Hook, where: str) -> str:
         """Run a lifecycle hook in the container. Returns an error message, or "" on success."""
-        return await hooks.run(self._runtime, self.id, hook, where, self._options.hook_timeout)
+        return await hooks.run(
+            self._runtime, self.id, hook, where, self._options.hook_timeout, self.added_groups
+        )
 
     async def _post_start(self) -> Reason | None:
         """Run the post_start hooks until one fails, and return that failure."""

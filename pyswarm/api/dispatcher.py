@@ -156,3 +156,5 @@ class SocketPiece(Message):
     """The next chunk of a connection to the Docker socket, in either direction."""
 
     data: bytes = b""
+    task_id: str = ""
+    """From a worker: the task whose container opened the connection, if known."""

@@ -1055,6 +1055,8 @@ class WriteFiles(FilesRequest[Nothing]):
     path: str
     keep: bool = False
     """Keep the owners recorded in the archive."""
+    owner: str = ""
+    """A user of the container, as `user[:group]`, who gets the files instead."""
     any_kind: bool = False
     """Allow a directory to replace a file, and vice versa."""
     socket: str = ""

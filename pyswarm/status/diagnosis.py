@@ -21,6 +21,7 @@ from pyswarm.status.data_loss import removal_warnings
 from pyswarm.status.health import Health
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
+from pyswarm.status.skipped_workers import notes_on_sockets
 from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, lost
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import (
@@ -111,7 +112,14 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     data = tuple(text for each in volumes for text in _failover(each, cluster))
     notice = (f"Its last update failed and was undone: {state.notice}.",) if state.notice else ()
     if state.healthy:
-        said = (_healthy(found, progress, cluster), *notice, *_recent_failures(failed, cluster), *data)
+        skipped = map(_sentence, notes_on_sockets(cluster.known.nodes.values(), [found]))
+        said = (
+            _healthy(found, progress, cluster),
+            *notice,
+            *skipped,
+            *_recent_failures(failed, cluster),
+            *data,
+        )
         return Answer(about=name, well=True, said=said, of_data=data, health=state)
     said = (
         *_shortfall(found, progress, state, cluster),

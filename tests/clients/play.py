@@ -24,6 +24,7 @@ DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
     "builds": ("", ("bash", "builds.sh")),
     "docker_py": ("", (sys.executable, "docker_py.py")),
     "single_requests": ("", (sys.executable, "single_requests.py")),
+    "details": ("", (sys.executable, "details.py")),
     "dockerode": ("node", ("node", "dockerode.mjs")),
     "testcontainers_node": ("node", ("node", "testcontainers_node.mjs")),
     "testcontainers_python": ("python", (sys.executable, "testcontainers_python.py")),

@@ -545,7 +545,11 @@ services:
     image: web
     command: [sleep, "1000"]
     stop_signal: KILL
-    volumes: ["/var/run/docker.sock:/var/run/docker.sock:ro"]
+    volumes: # the machine's curl, with its libraries
+      - /var/run/docker.sock:/var/run/docker.sock:ro
+      - /usr:/usr:ro
+      - /usr/lib:/lib:ro
+      - /usr/lib64:/lib64:ro
     deploy: {mode: global}
 """
 
@@ -565,6 +569,25 @@ def _asked_inside(swarm: LabCluster, name: str) -> str:
     return str(json.loads(answer.partition(b"\r\n\r\n")[2]).get("Name", ""))
 
 
+def _seen_by_agent(swarm: LabCluster, name: str) -> tuple[str, list[str]]:
+    """The node's name and the agents' containers, as the agent on a machine sees them."""
+    (task,) = swarm.on("sock_agent", name)
+    curl = (
+        "exec",
+        task.id,
+        "/usr/bin/curl",
+        "-sSf",
+        "--noproxy",
+        "*",
+        "--unix-socket",
+        "/var/run/docker.sock",
+    )
+    info, listed = (
+        json.loads(swarm.cli(*curl, f"http://localhost/{path}")) for path in ("info", "containers/json")
+    )
+    return info["Name"], [each["Id"] for each in listed if each["Names"][0].startswith("/sock_agent")]
+
+
 def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(SOCKET)
     try:
@@ -574,6 +597,8 @@ def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path:
         swarm.cli("node", "update", "--label-add", "pyswarm.docker-socket=true", "w1")
         until(lambda: swarm.on("sock_agent", "w1"), "it runs on the worker, too")
         assert {_asked_inside(swarm, name) for name in ("m1", "w1")} == {"m1"}
+        for name in ("m1", "w1"):
+            assert _seen_by_agent(swarm, name) == (name, [task.id for task in swarm.on("sock_agent", name)])
         swarm.cli("node", "update", "--label-rm", "pyswarm.docker-socket", "w1")
         until(lambda: not _asked_inside(swarm, "w1"), "nobody answers there any more")
     finally:

@@ -19,7 +19,8 @@ from pathlib import Path
 import pytest
 
 from pyswarm.objects import Config, Service, Task, TaskState
-from tests.e2e.cluster import SLEEPER, Cluster, until
+from tests.e2e.cluster import DEADLINE, SLEEPER, Cluster, until
+from tests.slow_registry import slow_registry
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -118,6 +119,25 @@ def test_a_service_is_rolled_back_by_hand(cluster: Cluster) -> None:
     cluster.cli("service", "rollback", "web")
     assert {task.spec.container.env for task in cluster.wait_running("web", 2)} == {("VERSION=1",)}
     assert update_state(cluster, "web") == "rollback_completed"
+
+
+def test_a_task_with_a_host_port_runs_until_its_successor_can_start(cluster: Cluster) -> None:
+    port = f"mode=host,target=80,published={cluster.config.ports.join + 7}"
+    create(cluster, "web", "--publish", port)
+    (old,) = cluster.wait_running("web", 1)
+    asked, allowed = threading.Event(), threading.Event()
+    with slow_registry(lambda: (asked.set(), allowed.wait(DEADLINE))) as registry:
+        cluster.cli("service", "update", "--detach", "--image", registry.new_image(), "web")
+        assert asked.wait(DEADLINE), "the node pulls the image"
+        assert "pulling the image" in cluster.cli("service", "ps", "--no-trunc", "web")
+        assert [task.id for task in cluster.running("web")] == [old.id]
+        allowed.set()
+        (new,) = until(lambda: [t for t in cluster.running("web") if t.id != old.id], "the successor runs")
+        until(lambda: cluster.service("web").update_status.state == "completed", "the update is complete")
+        mount = "type=bind,src=/no/such/path,dst=/x"
+        failed = cluster.run_cli("service", "update", "--mount-add", mount, "web")
+    assert (failed.returncode, "bind source path does not exist" in failed.stderr) == (1, True), failed.stderr
+    assert [task.id for task in cluster.running("web")] == [new.id]
 
 
 def test_scaling_during_an_update(cluster: Cluster) -> None:

@@ -148,6 +148,12 @@ def test_a_crash_loop_says_why() -> None:
     assert found.failing_task == "t25"
 
 
+def test_a_failure_of_an_earlier_version_is_not_the_reason() -> None:
+    failed = task(1, FAILED, TaskState.SHUTDOWN, age=5, err="cannot pull image")
+    earlier = replace(failed, spec=replace(failed.spec, force_update=7))
+    assert assess(service(), [task(1, TaskState.READY), earlier], 100.0).lagging[0].reason == ""
+
+
 @pytest.mark.parametrize(
     ("ended", "crashes", "pause", "needs"),
     [

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from manager.control.sockets import notes_on_sockets
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.scheduler.filters import request_of, static_reason
 from manager.state import State
@@ -18,9 +17,14 @@ from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
 from pyswarm.clock import SeededIds
 from pyswarm.concurrency import run_concurrently
-from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task
+from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.status import diagnosis
 from pyswarm.status.docker_socket import NODE_LABEL
+from pyswarm.status.skipped_workers import notes_on_sockets
+from pyswarm.status.up_to_date import Known
+from pyswarm.transport.calling_task import calling_task, socket_for, task_in
+from pyswarm.transport.local_socket import listen
 from pyswarm.validation.constraints import takes_new_tasks
 from tests.unit.leader import Leader, leading, node, task
 
@@ -50,9 +54,15 @@ def test_tasks_with_the_socket_go_where_somebody_answers() -> None:
     assert (
         refused == {name for name, each in NODES.items() if not takes_new_tasks(each, service)} == {"worker"}
     )
-    state.load([*NODES.values(), service], 1)
-    (note,) = notes_on_sockets(state.view, [service])
+    (note,) = notes_on_sockets(list(NODES.values()), [service])
     assert "does not run on w." in note and f"{NODE_LABEL}=true" in note
+    known = Known({each.id: each for each in NODES.values()}, {service.id: service})
+    tasks = [
+        Task(id=id, service_id="s", node_id=id, spec=SPEC, status=TaskStatus(state=TaskState.RUNNING))
+        for id in "mad"
+    ]
+    answer = diagnosis.service(service, diagnosis.Cluster(known=known, tasks=tasks, now=100.0))
+    assert answer.well and "does not run on w." in " ".join(answer.said)
 
 
 @pytest.fixture
@@ -87,8 +97,10 @@ def relay_of(leader: Leader, node_id: str, path: Path) -> DockerRelay:
     """A worker's socket, with the managers at hand."""
     door = DockerSocket(leader.controller, path / "engine.sock")
 
-    async def dial(pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
-        async for piece in door.serve(node_id, (SocketPiece(data=data) async for data in pieces)):
+    async def dial(pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
+        async for piece in door.serve(
+            node_id, (SocketPiece(data=data, task_id=task_id) async for data in pieces)
+        ):
             yield piece.data
 
     return DockerRelay(path / "relay" / "docker.sock", dial)
@@ -146,3 +158,23 @@ async def test_others_are_refused_in_words(leader: Leader, tmp_path: Path, node_
         writer.write(b"GET /containers/json HTTP/1.1\r\n\r\n")
         answer = (await reader.read()).decode()
         assert answer.startswith("HTTP/1.1 503 ") and why in answer
+
+
+@pytest.mark.parametrize(
+    ("cgroups", "found"),
+    [
+        (f"4:memory:/pyswarm/{'a' * 25}\n0::/\n", "a" * 25),
+        (f"0::/pyswarm.slice/pyswarm-{'a' * 25}.scope/init.scope\n", "a" * 25),
+        (f"0::/docker/{'a' * 64}\n", ""),
+        ("0::/user.slice/user-0.slice/session-1.scope\n", ""),
+    ],
+)
+def test_a_callers_task_is_read_from_its_cgroup(cgroups: str, found: str) -> None:
+    assert task_in(cgroups) == found
+
+
+def test_a_relayed_connection_names_its_task(tmp_path: Path) -> None:
+    with listen(tmp_path / "s", None) as listening, socket_for("a" * 25) as relayed:
+        relayed.connect(str(tmp_path / "s"))
+        with listening.accept()[0] as accepted:
+            assert calling_task(accepted) == "a" * 25

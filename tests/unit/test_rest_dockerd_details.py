@@ -52,6 +52,17 @@ async def test_past_events_come_with_since_zero_or_only_until(tmp_path, since):
             assert [json.loads(line)["Action"] for line in (await response.read()).splitlines()] == ["tag"]
 
 
+async def test_past_events_end_at_an_until_that_has_passed(tmp_path):
+    async with rest_over(tmp_path, *world(0.0)) as rest, asyncio.timeout(60):
+        rest.manager.played.answers |= {"image.inspect": {"Id": "sha256:" + "ab" * 32}, "image.tag": {}}
+        await rest("POST", "/images/web/tag?repo=shop&tag=before", status=201)
+        until = f"{time.time():.6f}"
+        await rest("POST", "/images/web/tag?repo=shop&tag=after", status=201)
+        async with rest.http.get("/events", params={"until": until}) as response:
+            events = map(json.loads, (await response.read()).splitlines())
+        assert [each["Actor"]["Attributes"]["name"] for each in events] == ["shop:before"]
+
+
 async def test_a_detached_exec_reports_its_exit(tmp_path):
     objects = world(0.0)
     task = next(each for each in objects if isinstance(each, Task) and each.status.state == TaskState.RUNNING)

@@ -11,8 +11,9 @@ from typing import Any
 
 import pytest
 
+from engine_api.events.object_cache import Memory
 from engine_api.events.to_json import Watched, checked, messages, passes, watched
-from pyswarm.api import EventMessage
+from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, TaskStatus, kind_of
 from pyswarm.specs import ServiceMode
@@ -65,6 +66,27 @@ def test_stages_of_a_task_are_those_of_a_container() -> None:
     late = [each["Action"] for each in told(ended, watched(new)) if each["Type"] == "container"]
     assert late == ["create", "start", "die"]
     assert [message["Action"] for message in told(ended, watched(ended), "remove")] == ["destroy"]
+
+
+def test_kill_is_sent_when_a_container_is_told_to_stop_and_only_then() -> None:
+    running = at(TaskState.RUNNING, started_at=1.0)
+    container = replace(running.spec.container, stop_signal="SIGQUIT")
+    stopping = replace(
+        running, desired_state=TaskState.SHUTDOWN, spec=replace(running.spec, container=container)
+    )
+    stopped = replace(stopping, status=replace(running.status, state=TaskState.SHUTDOWN, exit_code=0))
+    (kill,) = told(stopping, watched(running))
+    assert (kill["Action"], kill["Actor"]["Attributes"]["signal"]) == ("kill", "3")
+    assert told(stopping, watched(stopping)) == told(replace(stopping, evicted=True), watched(running)) == []
+    actions = [each["Action"] for each in told(stopped, watched(stopping)) if each["Type"] == "container"]
+    assert actions == ["die", "stop"]
+
+
+@pytest.mark.parametrize(("node", "seen"), [("", True), (TASK.node_id, True), ("another", False)])
+def test_an_agent_gets_only_the_container_events_of_its_node(node: str, seen: bool) -> None:
+    task = at(TaskState.RUNNING, started_at=1.0)
+    event = EventMessage(action="create", time=12.5, kind="task", id=task.id, object=ObjectBox(task=task))
+    assert bool(Memory(node).messages(event)) == seen
 
 
 def test_a_container_that_goes_with_its_service_dies_first() -> None:

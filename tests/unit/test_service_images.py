@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from manager.control.images import Images
+from manager.control.images import Images, marked_as_built
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
@@ -155,3 +155,16 @@ async def test_a_nodes_warning_reaches_the_user() -> None:
     nodes.extra = {"warning": "image app:1 may be out of date"}
     async with leading(objects=[ready("n1")]) as leader:
         assert await pinned(leader, nodes, "app:1") == (f"app:1@{NEW}", ["image app:1 may be out of date"])
+
+
+@pytest.mark.parametrize(
+    ("image", "built", "policy"), [("site:1", True, "build"), ("site:1", False, ""), ("ada/site:1", True, "")]
+)
+async def test_a_built_image_is_pulled_only_if_it_may_have_been_pushed(
+    image: str, built: bool, policy: str
+) -> None:
+    async with leading(objects=[ready("n1")]) as leader:
+        spec = marked_as_built(web(image), [image] if built else [])
+        (result,), _ = await Images(leader.controller, Nodes(NEW)).pinned([spec], "always")
+    assert result.task.pull_policy == policy
+    assert with_container(result, image=f"nginx:1@{NEW}").task.pull_policy == ""

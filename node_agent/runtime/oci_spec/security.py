@@ -30,8 +30,8 @@ def read_security(context: Context) -> Security:
             paths[name] = listed(value)
         elif name == "no-new-privileges" and value in ("", "true", "false"):
             no_new_privileges = value != "false"
-        elif name == "writable-cgroups" and value in ("", "true", "false"):
-            writable = value != "false"
+        elif name == "writable-cgroups" and value in ("", "true", "false", "1", "0"):
+            writable = value not in ("false", "0")
         else:
             raise Invalid(
                 f"{where}: {option!r} is not a security option: use seccomp=, apparmor=, label=, "

@@ -14,7 +14,7 @@ from docker_py import IDLE, api, archive, of, say, until
 OTHER = '{"os":"linux","architecture":"s390x"}'
 
 
-def ask(method, path, body=None, *, version="1.51", data=None, **query):
+def ask(method, path, /, body=None, *, version="1.51", data=None, **query):
     url = f"{api.base_url}/v{version}{path}"
     headers = {"X-Registry-Auth": "e30="}
     return api.request(method, url, json=body, data=data, params=query, headers=headers, timeout=120)

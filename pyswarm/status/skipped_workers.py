@@ -1,11 +1,10 @@
-"""Deploy warnings for services that mount Docker's socket."""
+"""Notes on global services that skip workers because they mount Docker's socket. A deploy and `why` show them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
-from manager.state import View
-from pyswarm.objects import Service
+from pyswarm.objects import Node, Service
 from pyswarm.status import docker_socket
 from pyswarm.status.tasks import is_global
 from pyswarm.validation.constraints import node_matches
@@ -13,24 +12,24 @@ from pyswarm.validation.constraints import node_matches
 MOST_NAMED = 5
 
 
-def notes_on_sockets(view: View, services: Iterable[Service]) -> list[str]:
+def notes_on_sockets(nodes: Collection[Node], services: Iterable[Service]) -> list[str]:
     """Return a warning for each global service that skips workers because they have no Docker socket."""
     return [
         f"service {service.spec.name} mounts Docker's socket, which only managers have, so it does not run on "
         f"{names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives containers "
         "on a worker the socket, and with it control of the cluster"
         for service in services
-        if (names := _left_out(view, service))
+        if (names := _left_out(nodes, service))
     ]
 
 
-def _left_out(view: View, service: Service) -> str:
+def _left_out(nodes: Iterable[Node], service: Service) -> str:
     if not is_global(service) or not docker_socket.mounted(service.spec.task.container):
         return ""
     constraints = service.spec.task.placement.constraints
     names = sorted(
         node.description.hostname or node.id
-        for node in view.nodes()
+        for node in nodes
         if node_matches(constraints, node) and not docker_socket.found_on(node)
     )
     more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""

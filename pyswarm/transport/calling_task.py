@@ -1,0 +1,42 @@
+"""Finds out which task's container is at the other end of a Unix socket.
+
+The answer only narrows what a caller is shown; it grants nothing. A local caller is recognized by its cgroup. A manager
+that relays a worker's connection puts the task's id into the address of its own end."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import socket
+from pathlib import Path
+
+from pyswarm.transport.local_socket import peer_credentials
+
+_ID = "[0-9a-z]{25}"
+_CGROUP = re.compile(rf"(?:/|/pyswarm-)({_ID})(?:\.scope)?(?=/|$)", re.MULTILINE)
+_RELAYED = re.compile(rf"\0pyswarm-task/({_ID})/[0-9a-f]+")
+
+
+def calling_task(connection: socket.socket) -> str:
+    """Return the id of the task that opened the connection, or "" if there is none."""
+    try:
+        address = connection.getpeername()
+        if isinstance(address, bytes) and (relayed := _RELAYED.fullmatch(address.decode(errors="replace"))):
+            return relayed[1]
+        return task_in(Path(f"/proc/{peer_credentials(connection)[0]}/cgroup").read_text(errors="replace"))
+    except OSError:
+        return ""
+
+
+def task_in(cgroups: str) -> str:
+    """Return the task id in the text of /proc/PID/cgroup, or ""."""
+    return next(reversed(_CGROUP.findall(cgroups)), "")
+
+
+def socket_for(task_id: str) -> socket.socket:
+    """Return an unconnected socket for which `calling_task` will answer `task_id`."""
+    connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    connection.setblocking(False)
+    if re.fullmatch(_ID, task_id):
+        connection.bind(f"\0pyswarm-task/{task_id}/{secrets.token_hex(8)}")
+    return connection
