@@ -490,9 +490,11 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         late = heir.rollout == "failed" or held_up(context.service)
         lacks_address = heir.status.state == TaskState.NEW
         crowded = lacks_address or room.beside(slot)
-        if not crowded or room.without(slot) or (late and (made or any(map(_is_starting, slots)))):
+        context.wake_at(context.service_key, context.now + PAUSED_LOOK)  # other services change the room
+        if not crowded or room.without(slot):
             preflight.suspend(context, slot, heir)
-            context.wake_at(context.service_key, context.now + PAUSED_LOOK)
+            continue
+        if late and (made or any(map(_is_starting, slots))):
             continue
         if heir.not_before > context.now:
             context.wake_at(context.service_key, heir.not_before)

@@ -1046,10 +1046,12 @@ class ImagePiece(_message.Message):
     def __init__(self, file: _Optional[str] = ..., data: _Optional[bytes] = ...) -> None: ...
 
 class SocketPiece(_message.Message):
-    __slots__ = ("data",)
+    __slots__ = ("data", "task_id")
     DATA_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
     data: bytes
-    def __init__(self, data: _Optional[bytes] = ...) -> None: ...
+    task_id: str
+    def __init__(self, data: _Optional[bytes] = ..., task_id: _Optional[str] = ...) -> None: ...
 
 class RootCAResponse(_message.Message):
     __slots__ = ("cert",)

@@ -37,6 +37,7 @@ RARE = {
     710508: "a start-first task gets running on the only node that fits, which has just been paused",
     718694: "a paused rollback has empty slots, which are no reason to go on",
     730211: "a volume that was only read is to be written to, during an update that starts first",
+    2000517: "another slot starts while successors that the update gave up on are in their preflight",
 }
 
 
