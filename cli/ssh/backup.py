@@ -6,7 +6,6 @@ import base64
 import os
 import tempfile
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 
 from cli.app import App
@@ -19,7 +18,7 @@ def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> None:
     """Write a backup to `file`, which is replaced only by a complete one. This needs root on the manager."""
     app.run(lambda client: client.info())  # selects a manager that is up
     assert app.endpoint is not None and app.endpoint.login is not None, "the caller has checked for ssh://"
-    manager = server.log_in(app.endpoint.login, partial(options.sudo_password, False))
+    manager = server.log_in(app.endpoint.login, options.prompt_for_password)
     descriptor, name = tempfile.mkstemp(prefix=f".{file.name}.", dir=file.parent)
     try:
         with open(descriptor, "wb") as fresh:

@@ -43,12 +43,13 @@ ssh_options = option_set(
 
 def sudo_password(from_stdin: bool, address: Address) -> str:
     """Return the password for sudo on a server. Raises Invalid if there is no way to ask for it."""
-    if from_stdin:
-        return _first_line()
+    return _first_line() if from_stdin else prompt_for_password(address, "pass it with --sudo-password-stdin")
+
+
+def prompt_for_password(address: Address, alternative: str = "use a login that needs none") -> str:
+    """Ask for sudo's password on the terminal. Raises Invalid if there is none."""
     if not sys.stdin.isatty():
-        raise Invalid(
-            f"sudo on {address} needs a password: run this on a terminal, or pass it with --sudo-password-stdin"
-        )
+        raise Invalid(f"sudo on {address} needs a password: run this on a terminal, or {alternative}")
     return click.prompt(f"sudo password for {address}", hide_input=True, err=True)
 
 
