@@ -57,7 +57,7 @@ test: deps-dev .venv/installed-dev ## Run all tests, including those with real c
 	$(BIN)/python -m pytest -m alone $(ARGS)
 
 test-gitops: deps-dev .venv/installed-dev ## Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
-	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py $(ARGS)
+	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py tests/e2e/test_followed_sources.py $(ARGS)
 
 test-s3: deps-dev .venv/installed-dev ## Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)

@@ -1,0 +1,65 @@
+"""A tag in a real registry, and the repository of a stack's operator, on one node. `make test-gitops` runs these."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import pytest
+
+from tests import git_server
+from tests.e2e.cluster import Cluster, busybox_context, until
+from tests.e2e.test_context import context_of, far
+from tests.integration.image_lab import registry  # noqa: F401
+
+pytestmark = [
+    pytest.mark.e2e,
+    pytest.mark.root,
+    pytest.mark.skipif(not os.environ.get("PYSWARM_FULL"), reason="run by `make test-gitops`"),
+]
+
+PATIENCE = 120.0
+
+
+def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) -> None:  # noqa: F811
+    context, tag = busybox_context(tmp_path), f"{registry.address}/app:stable"
+    base = (context / "Dockerfile").read_text()
+
+    def push(command: str) -> None:
+        (context / "Dockerfile").write_text(f"{base}CMD {command}\n")
+        shared.build(tag, context)
+        shared.cli("image", "push", tag)
+        shared.cli("image", "rm", "--force", tag)
+
+    def history(*states: str) -> None:
+        command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")
+        until(lambda: shared.cli(*command).split()[::-1] == [*states], f"the history is {states}", PATIENCE)
+
+    web = {"image": tag, "init": True, "deploy": {"update_config": {"monitor": "2s"}}}
+    (tmp_path / "compose.yml").write_text(
+        json.dumps({"services": {"web": {**web, "x-pyswarm": {"auto_update": {"every": "10s"}}}}})
+    )
+    push("exec sleep 1000")
+    shared.cli("stack", "deploy", "app", cwd=tmp_path)
+    push("exit 3")
+    history("deploy:succeeded", "image:failed", "rollback:succeeded")
+    push("exec sleep 2000")
+    history("deploy:succeeded", "image:failed", "rollback:succeeded", "image:succeeded")
+    shared.cli("stack", "rm", "app")
+
+
+def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster, tmp_path) -> None:
+    shared.cli("user", "create", "ci", "--role", "operator=boxed")
+    home, image = context_of(shared, "ci", tmp_path), busybox_context(tmp_path)
+    with git_server.serving(tmp_path / "boxed") as repository:
+        (image / "busybox").rename(repository.directory / "busybox")
+        dockerfile = (image / "Dockerfile").read_text() + "RUN cat /proc/self/uid_map > /uid_map\n"
+        repository.push(
+            "First", {"Dockerfile": dockerfile, "compose.yml": "services: {web: {build: ., init: true}}"}
+        )
+        deployed = far(home, "stack", "deploy", "--git", repository.url, "boxed")
+    assert deployed.returncode == 0, deployed.stderr
+    assert shared.cli("exec", "boxed_web.1", "cat", "/uid_map").split()[1] != "0"
+    assert shared.cli("stack", "history", "--format", "{{.Author}}", "boxed").split() == ["ci"]
+    shared.cli("stack", "rm", "boxed")
+    shared.cli("user", "rm", "ci")
