@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The demo: a one-node cluster, the shop of examples/stacks, one request through its published port.
+# The demo: a one-node cluster, the shop of examples/stacks, and requests to its published port and its domain.
 #   demo.sh up | down
 # Environment: SHOP_PORT; PYSWARM_STATE_DIR and PYSWARM_RUN_DIR as for pyswarm; PYSWARM_INIT_FLAGS, more flags for
 # `pyswarm init`; DEMO_CACHE, where the base image's root file system is kept until `down`.
@@ -8,6 +8,8 @@ cd "$(dirname "$0")/.."
 pyswarm=.venv/bin/pyswarm
 port=${SHOP_PORT:-8080}
 cache=${DEMO_CACHE:-build/examples}
+shop=examples/stacks/shop
+host=shop.localhost
 
 up() {
     if ! $pyswarm node ls > /dev/null 2>&1; then
@@ -23,8 +25,8 @@ up() {
         cp examples/base/Dockerfile $cache/base/
         $pyswarm image build -q -t debian-base $cache/base > /dev/null
     fi
-    echo "== pyswarm stack deploy -c examples/stacks/shop/compose.yml shop"
-    $pyswarm stack deploy --timeout 240s -c examples/stacks/shop/compose.yml shop
+    echo "== pyswarm stack deploy -c $shop/compose.yml -c $shop/https.yml shop"
+    $pyswarm stack deploy --timeout 240s -c $shop/compose.yml -c $shop/https.yml shop
     echo "== curl localhost:$port/api/products"
     curl -sS --retry 10 --retry-all-errors --retry-delay 1 --max-time 10 "http://localhost:$port/api/products"
     cat <<TEXT
@@ -43,6 +45,18 @@ go on when one is lost. To see it without one: $pyswarm lab up. To have it:
 
 TEXT
     $pyswarm join-token worker
+    mkdir -p $cache
+    $pyswarm domain ca > $cache/cluster-ca.pem
+    echo "== curl --cacert $cache/cluster-ca.pem https://$host/api/products"
+    if curl -fsS --noproxy '*' --max-time 10 --cacert $cache/cluster-ca.pem --resolve $host:443:127.0.0.1 \
+        https://$host/api/products; then
+        printf '\n%s\n' "A browser warns about the certificate until it trusts $cache/cluster-ca.pem."
+        echo "The shop is at https://$host"
+    else
+        # Another program may hold port 443.
+        $pyswarm why $host || true
+        echo "The shop is at http://localhost:$port/, and will also be at https://$host"
+    fi
 }
 
 down() {

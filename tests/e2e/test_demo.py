@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -47,11 +48,20 @@ def own_part(cluster: Cluster, found: dict[str, tuple[list[str], list[str]]]) ->
     return {what: more for what, more in rows.items() if more}
 
 
+def is_free(port: int) -> bool:
+    """The demo's domain needs the machine's own port 443."""
+    try:
+        socket.create_server(("", port)).close()
+    except OSError:
+        return False
+    return True
+
+
 def test_up_again_and_down(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path / "demo")
     cluster.directory.mkdir()
     cache = kept_base(cluster.directory)
-    port = free_port()
+    port, https_free = free_port(), is_free(443)
     environment = {
         **cluster.environment,
         "SHOP_PORT": str(port),
@@ -76,6 +86,9 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         first = demo("up")
         assert '"name": "Iron pot"' in first, "the application's answer"
         assert f"http://localhost:{port}/" in first and "make demo-down" in first, "what to try next"
+        assert first.endswith(
+            f"{'The shop is' if https_free else 'will also be'} at https://shop.localhost\n"
+        ), first
         during = own_part(cluster, Machine.look(str(cluster.directory)).difference(before))
         assert {"processes", "mounts", "links", "tables", "cgroups"} <= set(during), "the comparison is blind"
         containers = cluster.containers()
