@@ -72,8 +72,8 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
 
 
 def _usable_by_manager(config: NodeConfig, address: str) -> bool:
-    """Return whether another manager is reachable from `address`. For a single manager, return whether it is the
-    machine's only address."""
+    """Return whether another manager is reachable from `address`. If there is no other manager, return whether
+    `address` is this machine's only address."""
     others = [place for place in config.managers if place != config.api_address]
     return any(_answers(place, address) for place in others) if others else own_addresses(config) == {address}
 

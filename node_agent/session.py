@@ -281,7 +281,7 @@ class Session:
         except TimeoutError:
             raise Unavailable(f"manager {manager} did not answer in {MANAGER_TIMEOUT:.0f} s") from None
         if first is None:
-            raise Unavailable(f"manager {manager} ended the session before it began")
+            raise Unavailable(f"manager {manager} closed the session before sending its first message")
         return first
 
     def _take(self, message: SessionMessage) -> None:

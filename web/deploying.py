@@ -353,7 +353,8 @@ def _shown(progress: Progress) -> dict[str, Any]:
 
 
 async def progress(call: Call) -> web.StreamResponse:
-    """Stream the progress of the `service` ids until they converge. On failure, `failed` has the reason."""
+    """Stream the progress of the services in the request's `service` parameters until they converge. On failure, the
+    last message's `failed` field has the reason."""
     wanted = Wait(services=call.texts("service"))
     if not wanted.services:
         raise Invalid("specify a service to wait for")

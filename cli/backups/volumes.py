@@ -39,7 +39,7 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
 
 
 async def groups(client: Client) -> Sequence[Sequence[Volume]]:
-    """Return the consistency groups of all volumes that have a home."""
+    """Return the consistency groups of all volumes that are assigned to a node."""
     volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
     users = users_by_volume(service.spec for service in await client.services())
     found: list[Sequence[Volume]] = []

@@ -303,7 +303,7 @@ class Cutover:
             await self._discard_copies()
 
     async def _check_homes(self) -> None:
-        """Raise Conflict if a volume's data is no longer on the machine where Docker has its counterpart."""
+        """Raise Conflict if a volume was removed, or has moved off the machine with the original Docker volume."""
         for volume in (each for each in self._volumes if not (each.anonymous or each.per_node)):
             try:
                 home = (await self._client.get(Volume, volume.name)).node_id

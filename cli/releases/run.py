@@ -51,7 +51,8 @@ if TYPE_CHECKING:
 async def run(client: Client, name: str, service: str, command: tuple[str, ...], **options: Any) -> None:
     """Run a command once with a service's image, environment, secrets, networks and volumes.
 
-    The exit code is the command's. Without a command or options, a scheduled job starts its next run now.
+    The exit code is the command's. If the service is a scheduled job and you give no command or options, the job
+    runs immediately.
     """
     found = await _find(client, name, service)
     if found.spec.cron is not None and not command and not any(options.values()):

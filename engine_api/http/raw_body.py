@@ -42,8 +42,8 @@ def _recorder(request: web.Request) -> Recorder | None:
 
 
 async def answering(request: web.Request, response: web.StreamResponse) -> None:
-    """Reset the recording before each response, since the next bytes belong to another request. A lent connection is
-    closed instead."""
+    """Reset the recording before each response, since the next bytes belong to another request. If another program has
+    read the body from the socket (see `lent`), close the connection instead."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:

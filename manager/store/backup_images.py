@@ -84,7 +84,8 @@ class Writer:
 
 @contextmanager
 def adding(path: Path, passphrase: str) -> Generator[Writer]:
-    """Add archives to a backup that has none. If the block fails, the file is no longer a valid backup."""
+    """Yield a writer that appends image and volume archives to a backup that has none yet. If the block fails, the
+    file is no longer a valid backup."""
     length = path.stat().st_size
     salt, nonce = secrets.token_bytes(_SALT), secrets.token_bytes(_NONCE)
     with path.open("ab") as file:

@@ -1,4 +1,4 @@
-"""Reads, follows and rotates the container log files that conmon writes.
+"""Reads and follows the container log files that conmon writes, and does their log rotation.
 
 The format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for a partial line and `F` for the final
 piece. conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and so on. Lines do not pass through the

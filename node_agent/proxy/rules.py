@@ -54,7 +54,7 @@ def _literal(text: str) -> str:
 
 
 def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
-    """Yield the rules that answer a request without asking a task."""
+    """Yield the HAProxy rules for allowed addresses, redirects, basic authentication and the body size."""
     for entry in route.allow:
         yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
     if route.allow:

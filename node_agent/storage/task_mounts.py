@@ -221,8 +221,8 @@ class TaskMounts:
     def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
         """Return the volume to create, and whether its options override those of an existing volume on this node.
 
-        The cluster volume's options do, or without one the mount's options, so that every node mounts the same
-        thing."""
+        A cluster volume's options always override. Without a cluster volume, the mount's options override, so that
+        every node mounts the same thing."""
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver
         if known is not None:

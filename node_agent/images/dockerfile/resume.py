@@ -17,8 +17,8 @@ _URL = re.compile(r"https?://")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reads:
-    """What a step depends on besides its text and the image before it. The text of a step names images by their ids,
-    and has the digests of here-documents and of mounted files."""
+    """A build step's inputs other than its instruction and its parent image. Image ids, and the digests of
+    here-documents and mounted files, are already part of the instruction."""
 
     stages: Sequence[str] = ()
     context: str = ""

@@ -48,8 +48,8 @@ class Node:
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 
     def bound_address(self, index: int) -> str:
-        """Return the transit address that represents the `index`-th host address with ports bound specifically to
-        it."""
+        """Each host IP with published ports of its own gets an address on the link from the host to the overlay
+        namespace. Return the `index`-th."""
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 
 

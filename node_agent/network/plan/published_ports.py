@@ -1,4 +1,4 @@
-"""Plans the nftables rules for published ports, on the host and in the overlay namespace (the fabric)."""
+"""Plans the nftables rules for published ports and the routing mesh, on the host and in the overlay namespace."""
 
 from __future__ import annotations
 
