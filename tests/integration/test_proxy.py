@@ -197,7 +197,7 @@ async def test_size_and_time_limits(rig):
     assert (
         await curl(rig, "shop.test", "--http1.1", "-d", "a", "-H", "Transfer-Encoding: chunked") == "1.1 411"
     )
-    assert await curl(rig, "shop.test", "-T", "-") == "2 411"
+    assert await curl(rig, "shop.test", "-X", "POST") == "2 411"
     assert (await rig.fetch("slow.test/silent")).status == 504
 
 
