@@ -126,6 +126,8 @@ def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
                 if created
                 else _cluster(obj, before if isinstance(before, Cluster) else None)
             )
+        case _:
+            return None
 
 
 def _cluster(cluster: Cluster, before: Cluster | None) -> Said | None:

@@ -50,6 +50,8 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
             tx.delete(obj)
             if isinstance(obj, Volume):
                 forget_copies(tx, obj)
+        case _:
+            raise Invalid(f"a {kind} cannot be removed directly")
 
 
 def users_of(view: View, obj: Object) -> list[str]:
