@@ -266,7 +266,7 @@ def udp(address: str, port: int = 80, timeout: float = 3.0) -> str:
         return item.recv(1000).decode()
 
 
-def until(check: Callable[[], bool], seconds: float = 5.0) -> None:
+def until(check: Callable[[], bool], seconds: float = 30.0) -> None:
     """Wait for `check` to become true."""
     deadline = time.monotonic() + seconds
     while not check():

@@ -236,15 +236,42 @@ async def test_a_range_of_ports(lab: Lab, shift: int) -> None:
     ports = [PortConfig(target_port=n + shift, published_port=n, protocol="udp") for n in range(7000, 7300)]
     await there.call("apply", tables(ingress), [], by_id(*tasks))
     await there.call("attach_many", tasks)
-    with echo(there, "web1", 7299 + shift), echo(there, "web2", 7299 + shift):
+    with (
+        echo(there, "web1", 7299 + shift),
+        echo(there, "web2", 7299 + shift),
+        contextlib.ExitStack() as stack,
+    ):
+        # The clients keep their source ports, so their flows to a removed task have to be redirected.
+        clients = {
+            machine.addr: [stack.enter_context(lab.in_outside(_udp_client)) for _ in range(40)]
+            for machine in lab.machines
+        }
+
+        def answers(address: str) -> set[str]:
+            return {_ask(client, (address, 7299)) for client in clients[address]}
+
         for targets in (["web1", "web2"], ["web2"]):
             table = [replace(ingress_port(ingress, 0, targets), port=ports[0], more_ports=tuple(ports[1:]))]
             await here.call("apply", tables(ingress), table, {})
             await there.call("apply", tables(ingress), table, by_id(*tasks))
-            for machine in lab.machines:
-                answers = lab.in_outside(lambda at=machine.addr: {udp(at, 7299) for _ in range(40)})
-                assert answers == {f"{name} {OUTSIDE}" for name in targets}
+            expected = {f"{name} {OUTSIDE}" for name in targets}
+            for address in clients:
+                until(lambda address=address, expected=expected: answers(address) == expected)
     assert await there.call("repair") == []
+
+
+def _udp_client() -> socket.socket:
+    client = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    client.settimeout(1)
+    return client
+
+
+def _ask(client: socket.socket, destination: tuple[str, int]) -> str:
+    """Return the reply to one datagram, or "" if it was lost while its flow was being redirected."""
+    client.sendto(b"hello", destination)
+    with contextlib.suppress(TimeoutError):
+        return client.recv(1000).decode()
+    return ""
 
 
 async def test_host_mode_ports(lab: Lab) -> None:
