@@ -186,8 +186,7 @@ async def test_an_only_manager_knows_it_before_another_one_joins(
             await asyncio.sleep(0.02)
 
 
-async def _not_yet(self: Membership, member_id: str, timeout: float) -> None:
-    del self, timeout
+async def _not_yet(self: Membership, member_id: str) -> None:
     raise Unavailable(f"member {member_id} has not caught up")
 
 
