@@ -51,6 +51,13 @@ class LabCluster(Cluster):
         self.lab.down()
         shutil.rmtree(self.directory)
 
+    def print_logs(self) -> None:
+        """Print the end of each machine's logs. pytest shows this output only if the test has failed."""
+        for machine in self.lab.machines:
+            for log in sorted((machine.state / "log").glob("*.log")):
+                lines = log.read_text(errors="replace").splitlines()
+                print(f"--- {machine.name} {log.name}", *lines[-40:], sep="\n")
+
     def keep_logs(self, directory: Path) -> Path:
         """Copy the logs of all machines there, in place of what is there; returns the directory."""
         shutil.rmtree(directory, ignore_errors=True)

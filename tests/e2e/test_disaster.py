@@ -41,9 +41,7 @@ def swarm() -> Iterator[LabCluster]:
         cluster.cli("service", "create", "-d", "--name", "work", "busybox", *SLEEPER)
         cluster.wait_running("work", 1)
         yield cluster
-        for machine in cluster.lab.machines:
-            for log in sorted((machine.state / "log").glob("*.log")):
-                print(f"--- {machine.name} {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
     finally:
         cluster.leave()
         clocks.clear()

@@ -63,9 +63,7 @@ def swarm() -> Iterator[LabCluster]:
         cluster.lab.join_all()
         yield cluster
     finally:
-        for machine in cluster.lab.machines:
-            for log in (machine.state / "log").glob("manager.log"):
-                print(f"--- {machine.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
         cluster.leave()
 
 

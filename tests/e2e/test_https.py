@@ -53,9 +53,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
             file.write("COPY page /www/cgi-bin/page\n")
         cluster.build("site", context)
         yield cluster
-        for machine in cluster.lab.machines:
-            for log in sorted((machine.state / "log").glob("*.log")):
-                print(f"--- {machine.name} {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
     finally:
         cluster.leave()
     assert cluster.traces() == []

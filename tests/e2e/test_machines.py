@@ -39,9 +39,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
         context = web_context(tmp_path_factory.mktemp("web"))
         cluster.build(WEB, context)
         yield cluster
-        for machine in cluster.lab.machines:
-            for log in sorted((machine.state / "log").glob("*.log")):
-                print(f"--- {machine.name} {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
     finally:
         cluster.leave()
     assert cluster.traces() == []

@@ -44,9 +44,7 @@ def swarm() -> Iterator[LabCluster]:
         write(cluster.first, KNOWN)
         cluster.lab.join_all()
         yield cluster
-        for machine in cluster.lab.machines:
-            for log in sorted((machine.state / "log").glob("*.log")):
-                print(f"--- {machine.name} {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
     finally:
         cluster.leave()
     assert cluster.traces() == []

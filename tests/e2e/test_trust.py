@@ -49,9 +49,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
         )
         cluster.wait_running("work", 3)
         yield cluster
-        for machine in cluster.lab.machines:
-            for log in sorted((machine.state / "log").glob("*.log")):
-                print(f"--- {machine.name} {log.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.print_logs()
     finally:
         cluster.leave()
 
