@@ -48,7 +48,7 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
     """Build the images on the project's node."""
     from cli.builds.parallel import run_builds
-    from cli.commands.stack import build_one
+    from cli.commands.stack_deploy import build_one
 
     async def build(each: Build) -> None:
         say("Image", each.image, "Building")

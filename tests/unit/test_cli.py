@@ -76,7 +76,11 @@ def _python(code: str, *words: str) -> str:
 def test_help_and_lists_import_nothing_heavy(swarm: CliManager, monkeypatch: pytest.MonkeyPatch) -> None:
     swarm("service", "create", "-d", "--name", "web", "nginx")
     monkeypatch.setenv("PYSWARM_RUN_DIR", str(swarm.run_dir))
-    cases = (["--help"], "Management Commands:", []), (["service", "ls"], "nginx:latest", ["google"])
+    cases = (
+        (["--help"], "Management Commands:", []),
+        (["service", "ls"], "nginx:latest", ["google"]),
+        (["stack", "ls"], "SERVICES", ["google"]),
+    )
     for words, said, loaded in cases:
         output = _python(LOADED, *words)
         assert output.endswith(f"loaded: {loaded}\n"), words

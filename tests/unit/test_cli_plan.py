@@ -82,7 +82,8 @@ def test_another_projects_file_in_a_parent_directory_is_refused(swarm, tmp_path,
     monkeypatch.chdir(tmp_path / "run")
     refused = swarm("stack", "deploy", "-d", "shop", code=1).stderr
     assert (
-        f"{tmp_path / 'compose.yml'} was found in a parent directory, and does not define shop_web" in refused
+        f"{tmp_path / 'compose.yml'}, seems to belong to another project: it does not define shop_web"
+        in refused
     )
     assert len(images(swarm)) == 1
     assert f"Using {tmp_path / 'compose.yml'}" in swarm("stack", "deploy", "-d", "blog").stderr
