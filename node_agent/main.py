@@ -44,6 +44,7 @@ from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
+from node_agent.peer_transfer import Direct
 from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
@@ -55,7 +56,6 @@ from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.volumes import disk
 from node_agent.volumes.freeze import VolumeFreezer
-from node_agent.volumes.peer_transfer import Direct
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import run_isolated

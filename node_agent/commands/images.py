@@ -19,7 +19,7 @@ from node_agent.images.listing import ImageSummary
 from node_agent.images.lookup import Pin
 from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.transfer import CHUNK
-from node_agent.volumes.peer_transfer import Target
+from node_agent.peer_transfer import Target
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess

@@ -9,12 +9,12 @@ from dataclasses import asdict
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.peer_transfer import Target
 from node_agent.storage.task_storage import Storage
 from node_agent.volumes import disk
 from node_agent.volumes.backup import BackupJob, is_missing
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
-from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.restic import Repository
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse

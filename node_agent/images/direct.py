@@ -16,7 +16,7 @@ from contextlib import aclosing, suppress
 from typing import TypeVar
 
 from node_agent.images.transfer import CHUNK, Piece
-from node_agent.volumes.peer_transfer import ANY_NODE, MOST, Direct, ExpectedTransfer, Target
+from node_agent.peer_transfer import ANY_NODE, MOST, Direct, ExpectedTransfer, Target
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 

@@ -25,6 +25,7 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
+from node_agent.peer_transfer import Direct, ExpectedTransfer, Target
 from node_agent.storage import mounts
 from node_agent.volumes import disk
 from node_agent.volumes.backup import VolumeBackups
@@ -43,7 +44,6 @@ from node_agent.volumes.copy import (
     snapshot,
 )
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
-from node_agent.volumes.peer_transfer import Direct, ExpectedTransfer, Target
 from node_agent.volumes.restic import Repository
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from node_agent.volumes.trash import Trash
