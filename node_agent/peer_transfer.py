@@ -1,9 +1,9 @@
-"""Transfers volumes directly between nodes, over one mutual TLS connection per pass (one full or incremental transfer;
-see `copy`).
+"""Transfers volumes and images directly between nodes, over one mutual TLS connection per transfer.
 
-A node listens only while it expects a pass. The connection carries a header line, the deleted names, and the tar
-archive, which ends with the TLS session. Threads copy the bytes between pipes and sockets. If the nodes cannot reach
-each other, the managers relay the data."""
+A node listens only while it expects a transfer. Each connection begins with a header line that identifies the transfer.
+For a volume, the names of the deleted files follow, and then a tar archive, which ends with the TLS session (see
+`node_agent.volumes.copy`). For an image, see `node_agent.images.direct`. Threads copy the bytes between pipes and
+sockets. If the nodes cannot reach each other, the managers relay the data."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ EARLY = 3.0
 MOST = 16
 """Maximum number of concurrent connections."""
 ANY_NODE = "*"
-"""Stands for every node of the cluster, in an expected transfer whose `number` is a secret."""
+"""As `ExpectedTransfer.node`, lets any node of the cluster send the transfer. Its `number` must then be a secret."""
 _BLOCK = 256 * 1024
 _PIPE = 1 << 20
 _SET_PIPE_SIZE = 1031
@@ -66,7 +66,7 @@ class Target:
 
 
 class Direct:
-    """This node's end of direct volume transfers."""
+    """This node's end of direct transfers."""
 
     def __init__(self, certs: Path, place: Callable[[], tuple[str, int]], clock: Clock) -> None:
         """`certs` is the node's certificate directory. `place` returns the address and port at which others reach
@@ -79,7 +79,7 @@ class Direct:
         self._announced = asyncio.Event()
         """Set when a transfer is added to `_expected`."""
         self._listening = Background()
-        """Runs the listener while any pass is expected."""
+        """Runs the listener while any transfer is expected."""
         self._unreached: dict[str, float] = {}
         """By address: the time of the last failed connection attempt."""
 
@@ -89,7 +89,7 @@ class Direct:
     async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
         """Listen for a transfer, and provide a future that resolves to its connection if one arrives."""
         if not self._expected:
-            self._listening.start(self._listen(), "listen for volumes")
+            self._listening.start(self._listen(), "listen for transfers")
         arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
         self._announced.set()
         try:
@@ -125,7 +125,7 @@ class Direct:
         try:
             connection, coming = await asyncio.to_thread(self._read_greeting, caller)
         except (OSError, ValueError, TypeError, LookupError, PyswarmError) as error:
-            log.info("a connection for a volume was refused: %s", error)
+            log.info("refused a connection for a volume or image transfer: %s", error)
             caller.close()
             return
         if (from_any := replace(coming, node=ANY_NODE)) in self._expected:
@@ -135,7 +135,7 @@ class Direct:
             await within(EARLY, self._until_expected(coming))
             arrival = self._expected.get(coming)
             if arrival is None or arrival.done():
-                log.info("refused an unexpected transfer of volume %s from node %s", coming.name, coming.node)
+                log.info("refused an unexpected transfer of %s from node %s", coming.name, coming.node)
             else:
                 arrival.set_result(connection)
                 refuse.pop_all()
@@ -165,7 +165,7 @@ class Direct:
             raise
 
     async def take(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
-        """Receive a transfer. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
+        """Receive a volume. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
         out, into = os.pipe()
         named = asyncio.Event()
         loop = asyncio.get_running_loop()
@@ -211,7 +211,7 @@ class Direct:
         return connection
 
     async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, made: Pass) -> None:
-        """Send a transfer. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
+        """Send a volume. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
         out, into = os.pipe()
         whole = threading.Event()
 

@@ -1,4 +1,6 @@
-"""The client's side of context synchronisation (see `pyswarm.images.context_listing`)."""
+"""Sends only the changed files of a build context to the node, which keeps a copy of it (a mirror).
+
+This is the client's side of the protocol in `pyswarm.images.context_listing`."""
 
 from __future__ import annotations
 
@@ -84,7 +86,7 @@ class LocalContext:
         self.name = hashlib.sha256(ascii((socket.gethostname(), folders)).encode()).hexdigest()[:32]
         """Identifies the mirror on the node."""
         self.accepted = False
-        """Whether the node has begun the dialogue."""
+        """Whether the node has answered, which shows that it supports synchronisation."""
         self._paths = {PACKED: str(folders[0][1])} if further else {}
         known = KnownDigests(self.name)
         try:
@@ -100,7 +102,7 @@ class LocalContext:
 
     @property
     def can_be_mirrored(self) -> bool:
-        """False for a context with devices, named pipes or too many files."""
+        """Whether the context can be synchronised: it has no devices or named pipes, and not too many files."""
         entries = self._listing.values()
         return len(entries) <= MOST_ENTRIES and all(entry.kind != "special" for entry in entries)
 
@@ -124,7 +126,7 @@ class LocalContext:
         yield b""
 
     def _contents(self, wanted: Sequence[str]) -> Iterator[bytes]:
-        """Yield the files' frames, gathered into messages."""
+        """Yield the contents of the wanted files as length-prefixed frames, in messages of about CHUNK bytes."""
         message = bytearray()
         for name in wanted:
             if name not in self._listing or self._listing[name].kind != "file":

@@ -35,8 +35,8 @@ async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[o
 
 
 def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
-    """Return for each build the positions of the earlier ones that it waits for. Two builds keep their order if one
-    gives a name that the other uses or gives."""
+    """Return, for each build, the positions of the earlier builds that it must wait for. Two builds keep their order
+    if one produces an image name that the other uses or also produces."""
     given = [_names((each.image, *each.tags)) for each in builds]
     used = [_used(each) for each in builds]
 
@@ -48,7 +48,7 @@ def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
 
 
 def _used(build: Build) -> frozenset[str] | None:
-    """Return the images that a build reads; None if its Dockerfile does not tell, or is behind a URL."""
+    """Return the names of the images that a build uses; None if they are unknown, as for a context given by URL."""
     try:
         text = build.dockerfile_inline or dockerfile_text(Path(build.context), build.dockerfile)
         named = bases(text, build.args)

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 def request_for(build: Build) -> BuildImage:
-    """Return the request for a Compose build. One for several platforms is built for the node's own."""
+    """Return the request for a Compose build. If it lists several platforms, only the node's own is built."""
     return BuildImage(
         context=build.context,
         dockerfile=build.dockerfile,
@@ -84,8 +84,8 @@ async def build_on(
 async def _synchronised(
     client: Client, asked: BuildImage, further: Sequence[tuple[str, Path]], node: str, say: node_client.Say
 ) -> Identified | None:
-    """Build from the node's mirror of the context, sending only the changes. Returns None if the context has to travel
-    as an archive: because of its files, or because the node is older than 0.3.0."""
+    """Build from the node's copy of the context, sending only the changes. Returns None if the context must be sent
+    as an archive instead, because it has special or too many files, or the node is older than 0.3.0."""
     place = Path(asked.context)
     context_archive.require_directories(place, further)
     name, outside = _dockerfile(asked)
@@ -129,7 +129,8 @@ def _packed(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[
 
 
 def _dockerfile(asked: BuildImage) -> tuple[str, Path | None]:
-    """Return the Dockerfile's name in the context ("" for the default), and its path if it is really outside."""
+    """Return the Dockerfile's name in the context ("" for the default), and its path if it is outside the
+    context."""
     place, path = Path(asked.context), Path(asked.dockerfile)
     if not asked.dockerfile or asked.dockerfile_inline:
         return "", None

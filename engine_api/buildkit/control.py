@@ -26,7 +26,7 @@ from pyswarm.remote import node_client
 from pyswarm.validation.constraints import normal_architecture
 
 PATIENCE = 20.0
-"""Maximum number of seconds between the arrival of a build's calls and of its session."""
+"""Seconds that a build waits for its client to open the session that provides the files."""
 KEPT = 200
 """Number of builds remembered for clients that still ask about them."""
 _BUILD_ID = "buildkit-controlapi-buildid"

@@ -111,7 +111,7 @@ async def _agents(session: Session, names: Sequence[str], run: Path) -> AsyncGen
 async def _private(
     session: Session, dockerfile: str, arguments: Mapping[str, str]
 ) -> tuple[Mapping[str, str], tuple[BuildSecret, ...]]:
-    """Fetch the registry logins and secrets that a Dockerfile needs, as far as the client has them."""
+    """Fetch the registry logins and secrets that a Dockerfile needs, skipping those that the client lacks."""
     auths: dict[str, str] = {}
     for registry in request.registries(dockerfile, arguments):
         user, password = await session.login(registry)

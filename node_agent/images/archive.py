@@ -30,7 +30,7 @@ from pyswarm.images.references import familiar, parse
 INDEX = "manifest.json"
 """The file that lists an archive's images with their configurations, names and layers."""
 KNOWN = "pyswarm.json"
-"""The file that has, by image id, the image's digest in each repository and the manifests that prove those digests."""
+"""pyswarm's addition to an archive: for each image id, its digest in each repository and the matching manifests."""
 _MOST_MANIFESTS = 100
 _COMPRESSIONS = ((b"\x1f\x8b", gzip.GzipFile), (b"BZh", bz2.BZ2File), (b"\xfd7zXZ", lzma.LZMAFile))
 
@@ -90,7 +90,7 @@ class Archives:
         return loaded
 
     def _remember(self, image_id: str, known: object) -> None:
-        """Record the digests that the archive claims for an image, as far as its manifests prove them."""
+        """Record the digests that the archive lists for an image, but only those that its manifests confirm."""
         if not isinstance(known, dict):
             return
         found = cast("Mapping[str, Any]", known)

@@ -23,7 +23,7 @@ def decode_header(value: str) -> Credentials:
         padded = value + "=" * (-len(value) % 4)
         data: Any = json.loads(base64.b64decode(padded, altchars=b"-_", validate=True))
     except ValueError as error:
-        raise Invalid("registry_auth is not base64 JSON as in X-Registry-Auth") from error
+        raise Invalid("registry_auth is not base64-encoded JSON, like an X-Registry-Auth header") from error
     if not isinstance(data, dict):
         raise Invalid("registry_auth is not a JSON object as in X-Registry-Auth")
     return _from_entry(cast("Mapping[str, Any]", data))

@@ -1,4 +1,4 @@
-"""buildah's flags for a build."""
+"""Converts a build request to buildah's command-line flags."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ def _capped(kind: int, wanted: int) -> int:
 
 
 def _isolation(request: BuildImage) -> Sequence[str]:
-    """Steps run under runc with their own PID and IPC namespaces, by default on the node's network."""
+    """Return the flags for the network and limits of steps. Steps run under runc with their own PID and IPC
+    namespaces, by default on the node's network."""
     own = request.network.startswith("ns:")
     if not own and request.network not in ("", "default", "host", "none"):
         raise Invalid(f"build.network: {request.network!r} is not supported: use host, default or none")
@@ -49,7 +50,7 @@ def _isolation(request: BuildImage) -> Sequence[str]:
     shm = [f"--shm-size={request.shm_size}"] if request.shm_size else []
     unknown = sorted(set(request.limits) - set(LIMITS))
     if unknown:
-        raise Invalid(f"build.limits: unknown {', '.join(unknown)}: one of {', '.join(LIMITS)}")
+        raise Invalid(f"build.limits: unknown {', '.join(unknown)}: use one of {', '.join(LIMITS)}")
     limits = [
         f"--{name}={value}"
         for name, values in sorted(request.limits.items())

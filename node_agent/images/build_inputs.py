@@ -31,7 +31,7 @@ from pyswarm.images.references import image_id, parse
 
 
 class BuildInputs:
-    """The inputs of one build."""
+    """Translates one build's Dockerfile, fetching each input that the translation asks for."""
 
     def __init__(self, library: Library, request: BuildImage, build: Build, stages: StageBuilder) -> None:
         self._stages = stages

@@ -97,8 +97,8 @@ class Builder:
     ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
-        With `own_context` the context is a copy made for this build, which may be changed. With `files` it is a
-        mirror, which has no ignored files. Raises Invalid with the step that failed."""
+        With `own_context` the context is a copy made for this build, which may be changed. With `files` it is the
+        node's mirror of a client's context, which has no ignored files. Raises Invalid with the step that failed."""
         if len(request.platforms) > 1:
             raise Invalid(
                 f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
@@ -199,7 +199,7 @@ class Builder:
         empty = not (await asyncio.to_thread(files.stat)).st_size
         if not empty and not await asyncio.to_thread(tarfile.is_tarfile, files):
             raise Invalid(
-                "this is not an archive of files (tar, which may be compressed by gzip, bzip2 or xz)"
+                "cannot import the file: it is not an archive of files (tar, plain or with gzip, bzip2 or xz)"
             )
 
         async def fill(container: str) -> None:
@@ -242,7 +242,7 @@ class Builder:
         return image_id
 
     async def _without_triggers(self, base: str) -> tuple[str, Sequence[str]]:
-        """Return an image that `buildah from` can be given, and the ONBUILD triggers that were taken out of it."""
+        """Return the image without its ONBUILD triggers, which `buildah from` would run, and those triggers."""
         if base == "scratch":
             return base, ()
         return await stripped(self._library, base), triggers(self._library, base)
@@ -313,7 +313,8 @@ def _ignore_file(request: BuildImage | None, work: Path) -> Path:
 
 
 def _remove_ignored(context: Path, dockerfile_name: str) -> None:
-    """Delete what `.dockerignore` excludes. buildah would miss exceptions with wildcards, and mount excluded files."""
+    """Delete the files that `.dockerignore` excludes. buildah would miss exceptions with wildcards, and mount excluded
+    files."""
     ignore_file = ignore_file_of(context, dockerfile_name)
     if ignore_file is None:
         return

@@ -23,6 +23,8 @@ defaults)."""
 
 
 class Cleaner:
+    """Removes images from one store."""
+
     def __init__(self, library: Library, holders: Holders, pulls: Pulls, mirrors: Mirrors) -> None:
         self._mirrors = mirrors
         self._library = library
@@ -87,7 +89,7 @@ class Cleaner:
 
         Images that a task on this node uses or that `keep` names (by reference or id) stay. Only images that were
         created `before` that Unix time, have all `labels` (`key` or `key=value`) and have none of `without` are
-        removed. With `steps`, only build cache is removed. Mirrors of build contexts count as build cache."""
+        removed. With `steps`, only build cache is removed. The node's copies of build contexts count as build cache."""
         size = self._library.disk_use()
         used = await self._needed(keep)
         old = self._library.clock.now() - _OLD_ENOUGH

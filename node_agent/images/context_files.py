@@ -1,4 +1,4 @@
-"""The files of a build context that nothing else changes while the build runs, so that cache keys can rest on them."""
+"""Computes cache keys from the files of a build context. The files must not change while the build runs."""
 
 from __future__ import annotations
 
@@ -12,18 +12,21 @@ from pyswarm.images.dockerignore import included_names
 
 
 class ContextFiles:
+    """A directory that holds a build's context and its additional contexts."""
+
     def __init__(self, root: Path, listing: Listing | None = None) -> None:
-        """`listing` is that of a mirror. Without one, the directory is read when it is first needed."""
+        """`listing` describes the files in `root`. Without it, the directory is read when a digest is first needed."""
         self.root = root
         self._listing = listing
 
     def folder_of(self, place: str) -> str | None:
-        """Return the path of a context below the root; None if it is elsewhere."""
+        """Return the path `place` relative to the root; None if it is outside the root."""
         path = Path(os.path.normpath(place))
         return "/".join(path.relative_to(self.root).parts) if path.is_relative_to(self.root) else None
 
     async def digest(self, place: str, sources: Sequence[str]) -> str:
-        """Return a digest of what a step reads from the context at `place`; "" if that is not among these files."""
+        """Return a digest of the files that `sources` match in the context at `place`; "" if that context is outside
+        the root."""
         folder = self.folder_of(place)
         if folder is None:
             return ""

@@ -22,6 +22,8 @@ _FILE_ENTRY = 1
 
 
 class Copies:
+    """Exports the images of one store."""
+
     def __init__(self, library: Library) -> None:
         self._library = library
 
@@ -31,7 +33,8 @@ class Copies:
         return sum(layer.size for layer in layers if layer.digest not in have)
 
     async def export(self, reference: str, have: Collection[str] = ()) -> AsyncGenerator[Piece]:
-        """Yield a copy of an image in pieces, without the layers and beginnings of layers that `have` names.
+        """Yield an image in the format of `node_agent.images.transfer`, skipping the complete and partial layers
+        that the receiver lists in `have`.
 
         Raises NotFound if the image is not on this node."""
         store, image = self._library.store, self._library.get(reference)

@@ -1,7 +1,7 @@
 """Transfer images straight from node to node, over the mutual TLS connections that volumes use.
 
 The receiver listens, and gives the manager a random token. The manager passes it to the node that it chooses as the
-source, which connects and names the token. If that node cannot connect, it sends through the manager instead."""
+source, which connects and presents the token. If that node cannot connect, it sends through the manager instead."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class DirectImages:
         """The references whose last direct transfer broke. The next attempt goes through the manager."""
 
     async def fetch(self, relay: Relay, reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
-        """Yield the pieces of an image, by whichever way they come."""
+        """Yield the pieces of an image, which arrive either on a direct connection or through the manager."""
         token = secrets.token_hex(16)
         offered = "" if reference in self._broken else token
         self._broken.discard(reference)
@@ -55,9 +55,8 @@ class DirectImages:
                     while piece := await self._on(arrival.result(), _receive):
                         yield piece
                     self._broken.discard(reference)
-                    with suppress(
-                        PyswarmError
-                    ):  # the manager notes this node as a source, and ends the stream
+                    # The manager ends the stream once it has recorded this node as a source for others.
+                    with suppress(PyswarmError):
                         await first
                     return
             if (piece := first.result()) is not None:
@@ -86,9 +85,8 @@ class DirectImages:
         finally:
             if not doing.done():
                 with suppress(OSError):
-                    socket.socket.shutdown(
-                        connection, socket.SHUT_RDWR
-                    )  # SSLSocket's would continue without TLS
+                    # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
+                    socket.socket.shutdown(connection, socket.SHUT_RDWR)
                 await asyncio.gather(doing, return_exceptions=True)
 
 
@@ -103,7 +101,7 @@ def _receive(connection: ssl.SSLSocket) -> Piece | None:
         connection.sendall(b"\n")
         return None
     if size > _LARGEST_PIECE:
-        raise ValueError("a piece is too long")
+        raise ValueError(f"the sender announced a message of {size} bytes, which is over the limit")
     return _exactly(connection, name).decode(), _exactly(connection, size)
 
 
@@ -113,6 +111,6 @@ def _exactly(connection: ssl.SSLSocket, size: int) -> bytes:
     while rest:
         count = connection.recv_into(rest)
         if not count:
-            raise ConnectionError("it ended early")
+            raise ConnectionError("it was closed before the transfer was complete")
         rest = rest[count:]
     return bytes(data)

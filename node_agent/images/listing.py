@@ -43,8 +43,8 @@ class Listing:
         self._holders = holders
 
     async def list(self, *, all_images: bool = False, users: bool = True) -> Sequence[ImageSummary]:
-        """Return the images, newest first. `all_images` includes the build cache. Without `users`, all are reported as
-        unused, which saves a call of buildah."""
+        """Return the images, newest first. `all_images` includes the build cache. If `users` is false, all are reported
+        as unused, which saves running buildah."""
         used = set(await self._holders.used()) if users else set[str]()
         shown = [image for image in self._library.store.images() if all_images or not image.cache]
         layers = {image.id: self._library.store.layers([image]) for image in shown}

@@ -21,6 +21,8 @@ _PLATFORMS_CACHED = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Pin:
+    """The digest that a tag was resolved to."""
+
     digest: str
     warning: str = ""
     """Set if the registry could not be asked, so that the digest is that of an earlier pull or push."""
@@ -30,10 +32,10 @@ class Lookups:
     def __init__(self, library: Library) -> None:
         self._library = library
         self._platforms: dict[str, Sequence[str]] = {}
-        """By digest. Docker Hub counts each download of a manifest against its rate limit."""
+        """A cache by digest, because Docker Hub counts each download of a manifest against its rate limit."""
 
     async def resolve(self, reference: str, auth: str = "") -> str:
-        """Return the digest of `pin`."""
+        """Like `pin`, but return only the digest."""
         return (await self.pin(reference, auth)).digest
 
     async def pin(self, reference: str, auth: str = "") -> Pin:
@@ -99,8 +101,8 @@ class Lookups:
         return manifest, await asyncio.to_thread(registry.platforms, there, manifest)
 
     def built_here(self, reference: str) -> tuple[str, float] | None:
-        """Return the digest of an image that was built in the cluster, and since when it has this name. Returns None if
-        this node has no such image."""
+        """Return the digest of an image that was built in the cluster, and the time at which it got this name. Returns
+        None if this node has no such image."""
         built, wanted = self._library.store.find(reference), parse(reference)
         if built is None or not made_here(
             built, wanted, self._library.store.manifests(built) if wanted.digest else None
@@ -118,7 +120,7 @@ class Lookups:
         return await asyncio.to_thread(registry.search, rest if own else term, limit)
 
     async def tags(self, repository: str, auth: str = "") -> Sequence[str]:
-        """Return all tags of a repository in its registry. Raises as `Registry.published`."""
+        """Return all tags of a repository in its registry. Raises the same errors as `Registry.published`."""
         wanted = parse(repository)
         return await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).tags, wanted)
 

@@ -1,4 +1,4 @@
-"""Reading image manifests and indexes, which may come from anywhere. Pure."""
+"""Parses image manifests and indexes, tolerating malformed ones. Pure."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ def config_of(manifest: bytes) -> str:
 
 
 def members_of(index: bytes) -> Mapping[str, Mapping[str, Any]]:
-    """Return the platform of each manifest in an index, by its digest. A manifest has no members."""
+    """Return the platform of each manifest in an index, by its digest. Empty if the data is not an index."""
     return {str(each.get("digest")): _object(each.get("platform")) for each in _objects(index, "manifests")}
 
 
 def is_from_registry(manifest: bytes) -> bool:
-    """Return whether a manifest is a registry's. Those are indexes or list compressed layers; the store's are not."""
+    """Return whether a manifest came from a registry: it is an index, or lists compressed layers. The manifests of
+    locally built images do neither."""
     compressed = (
         str(each.get("mediaType")).endswith(("gzip", "zstd")) for each in _objects(manifest, "layers")
     )
@@ -29,7 +30,8 @@ def is_from_registry(manifest: bytes) -> bool:
 
 
 def proven(digest: str, image_id: str, manifests: Mapping[str, bytes]) -> Mapping[str, bytes]:
-    """Return the manifests that lead from `digest` to the image with this id. Raises Invalid if none do."""
+    """Return the manifests which prove that `digest` refers to the image with this id. Raises Invalid if there are
+    none."""
     top = manifests.get(digest)
     if top is not None and image_id:
         if config_of(top) == image_id:

@@ -1,4 +1,4 @@
-"""Change the files of a mirror from one listing to another. Blocking.
+"""Update the node's copy of a build context (its mirror) to match a client's file listing. Blocking.
 
 A listing comes from a client, so it is checked before anything changes: every path is below a listed directory, and so
 nothing is ever written through a symbolic link."""
@@ -51,10 +51,11 @@ def _is_valid(number: int, path: str, entry: Entry) -> bool:
 
 
 class MirrorUpdate:
-    """One update: `begin`, then `write` with the contents of the `wanted` files, then `finish`."""
+    """One update of a mirror. Call `begin`, then `write` with the contents of the `wanted` files, then `finish`."""
 
     def __init__(self, root: Path, old: Listing, parts: Sequence[Listing]) -> None:
-        """Plan the update to the listing with these parts. Raises Invalid if that is not a tree of files."""
+        """Plan the update from the `old` listing to the one made of `parts`. Raises Invalid if the new listing is not
+        a valid file tree."""
         self._root = root
         self._old = old
         new = self._new = {path: entry for part in parts for path, entry in part.items()}
@@ -69,12 +70,13 @@ class MirrorUpdate:
         self._created = sorted(path for path in new if path in replaced or path not in old)
         self.wanted = [path for path in self._created if new[path].kind == "file"]
         self.as_listed = True
-        """Whether the files arrived as they were listed. A file may change on the client in between."""
+        """Whether every file had its listed digest. A file may change on the client after it was listed."""
         self._complete = 0
         self._file: BufferedWriter | None = None
         self._digest = hashlib.sha256()
 
     def begin(self) -> None:
+        """Remove the files that are gone or have changed, and create the new directories."""
         for path in self._removed:
             (os.rmdir if self._old[path].kind == "directory" else os.unlink)(self._at(path))
         for path in self._created:
@@ -82,7 +84,7 @@ class MirrorUpdate:
                 os.mkdir(self._at(path))
 
     def write(self, message: bytes) -> None:
-        """Write the frames of one message."""
+        """Write the file contents in one of the client's messages."""
         rest = memoryview(message)
         while rest:
             if self._complete == len(self.wanted) or len(rest) < FRAME.size:

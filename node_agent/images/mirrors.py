@@ -1,7 +1,8 @@
-"""The node's copies of its clients' build contexts, and its side of the dialogue that updates one.
+"""Keeps a copy (a mirror) of each client's build context on the node, so that later builds send only changed files.
 
-A mirror's listing is kept only in memory. After a restart or a broken transfer it is read from the files again, so it
-never describes anything but what is on disk, and the files that arrived need not travel twice."""
+This is the node's side of the protocol in `pyswarm.images.context_listing`. A mirror's file listing is kept only in
+memory. After a restart or an interrupted transfer it is read from the files again, so it always matches the disk, and
+files that have already arrived are not sent twice."""
 
 from __future__ import annotations
 
@@ -53,6 +54,8 @@ class _Mirror:
 
 
 class Mirrors:
+    """The mirrors of build contexts on this node."""
+
     def __init__(self, directory: Path, clock: Clock) -> None:
         self.directory = directory
         self._clock = clock
@@ -94,7 +97,8 @@ class Mirrors:
             self._forget_listings()
 
     def _forget_listings(self) -> None:
-        """Keep no more entries in memory than the largest context has."""
+        """Drop the listings of idle mirrors, least recently used first, to keep at most MOST_ENTRIES files in
+        memory."""
         entries = 0
         for name, mirror in reversed(list(self._mirrors.items())):
             entries += len(mirror.listing or ())

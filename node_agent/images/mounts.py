@@ -20,6 +20,8 @@ _ID_LENGTH = 40
 
 
 class Holders:
+    """Mounts and unmounts images, and tracks which are in use."""
+
     def __init__(self, library: Library) -> None:
         self._library = library
         self._mounted: dict[str, Path] = {}
@@ -35,8 +37,8 @@ class Holders:
         await self._mounting.end()
 
     async def mount(self, image: ImageConfig) -> Path:
-        """See ImagePort. The mount belongs to a working container, which outlives this agent and keeps the image from
-        being removed."""
+        """Mount an image read-only and return the path. The mount belongs to a buildah working container, which
+        outlives this agent and keeps the image from being removed."""
         known = self._mounted.get(image.id)
         if known is not None and mounts.is_mount(known):
             return known
@@ -64,7 +66,7 @@ class Holders:
         return Path((await self._library.buildah.run("mount", name)).strip())
 
     async def release(self, in_use: Sequence[str]) -> None:
-        """See ImagePort."""
+        """Unmount all images except those with the ids in `in_use`."""
         keep = set(in_use) | set(self._mounting.keys)
         gone = [name for name, image_id in sorted((await self._holders()).items()) if image_id not in keep]
         for image_id in sorted(set(self._mounted) - keep):
@@ -78,7 +80,7 @@ class Holders:
         if self._library.store.stamp() is None:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []
-        # A container may be based on a variant of the image that its name stands for.
+        # Go by the name, because the container may be based on a variant of the image (see `stripping`).
         ids = {_HOLDER + image.id[:_ID_LENGTH]: image.id for image in self._library.store.images()}
         return {
             str(entry["containername"]): ids.get(entry["containername"], str(entry["imageid"]))

@@ -1,4 +1,4 @@
-"""Image names. Giving a name to one image takes it from any other.
+"""Assigns names (tags) to images. A name belongs to one image, so assigning it removes it from any other.
 
 An image built in the cluster is stored as `localhost/app:1` and one from Docker Hub as `docker.io/library/app:1`, which
 records whether a registry has it. Users know both as `app:1`, so a store has only one of the two."""
@@ -41,7 +41,7 @@ class Names:
         fresh.replace(self._file)
 
     async def settle(self, *names: str) -> None:
-        """Remove the other spelling of each newly assigned name from the store."""
+        """For each newly assigned name, remove its other form (`localhost/` or `docker.io/`) from the store."""
         for name in names:
             image, other = self._store.named(name), other_spelling(name)
             if image is not None and self._store.named(other) is not None:
@@ -58,7 +58,7 @@ class Names:
         await self._buildah.run("rmi", *names)
 
     async def arrived(self, image_id: str, wanted: Reference, manifest: bytes) -> None:
-        """Name an image that another node sent with this manifest, unless the name is already in use on this node."""
+        """Tag an image that was received from another node, unless the tag is already in use on this node."""
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):
             made = wanted.made_name
             # An image from Docker Hub gets Docker Hub's spelling of the name.
@@ -70,7 +70,7 @@ class Names:
             await self._buildah.run("tag", image_id, name)
 
     def since(self, image: StoredImage, name: str) -> float:
-        """Return since when the image has had the name, as far as this node knows."""
+        """Return the Unix time at which the image got this name, or its creation time if that is later."""
         return max(image.created, self._times().get(name, 0.0))
 
     def _times(self) -> Mapping[str, float]:
@@ -86,8 +86,8 @@ def familiar_names(image: StoredImage) -> tuple[str, ...]:
 
 
 def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, bytes] | None = None) -> bool:
-    """Return whether the reference names the image as one built in the cluster, not one from a registry. For a digest
-    this is read from the image's `manifests`, if they are given."""
+    """Return whether the reference refers to an image that was built in the cluster, as opposed to pulled from a
+    registry. For a reference with a digest, the image's `manifests` decide, if they are given."""
     if wanted.digest and manifests is not None:
         return wanted.digest in manifests and not is_from_registry(manifests[wanted.digest])
     name = wanted.made_name

@@ -24,8 +24,8 @@ class Origins:
         self._known = ParsedFile(file, _read)
 
     def digests(self, image: StoredImage) -> Mapping[str, str]:
-        """Return the image's digest in each repository that it is named after, or that an unnamed image came from.
-        Where none is recorded, it is the store's own digest."""
+        """Return the image's digest by repository: for the repositories of its tags or, if it has no tags, those that
+        it came from. The store's own digest is used where none is recorded."""
         known = self._known.get().get(image.id, {})
         repositories = dict.fromkeys([parse(familiar(name)).repository for name in image.names] or known)
         return {each: digest for each in repositories if (digest := known.get(each, image.digest))}
@@ -42,7 +42,7 @@ class Origins:
         fresh = self._file.with_suffix(".new")
         fresh.write_text(json.dumps(found))
         fresh.replace(self._file)
-        self._known = ParsedFile(self._file, _read)  # two versions in quick succession may look alike
+        self._known = ParsedFile(self._file, _read)  # the file's timestamp may not have changed
 
 
 def _read(file: Path) -> dict[str, dict[str, str]]:

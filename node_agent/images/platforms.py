@@ -20,7 +20,7 @@ def node_platform() -> str:
 
 
 def normal_platform(text: str) -> str:
-    """Return a platform as `os/architecture[/variant]`, also if it is written `aarch64` or `linux`."""
+    """Return a platform as `os/architecture[/variant]`, accepting short forms such as `aarch64` or `linux`."""
     parts = text.lower().split("/")
     if len(parts) == 1:
         parts = ["linux", node_architecture() if parts == ["linux"] else parts[0]]
@@ -37,7 +37,7 @@ def known_platforms(described: Iterable[Mapping[str, Any]]) -> Sequence[Mapping[
 def node_platforms(platforms: Iterable[Mapping[str, str]], *, index: bool) -> Sequence[str]:
     """Return the platforms of the nodes that can run an image, as `os/architecture`. An empty result means any.
 
-    A 64-bit node runs a 32-bit image of its family, but never chooses one from an index."""
+    A 64-bit node can run a 32-bit image of the same family, but never selects one from a multi-platform `index`."""
     found: set[str] = set()
     for each in platforms:
         architecture = normal_architecture(each.get("architecture", ""))

@@ -89,14 +89,16 @@ class Buildah:
         return [program, *flags, command, *policy, *runtime, *arguments]
 
     def _runtime(self) -> Sequence[str]:
-        """Name runc by its path, because the machine's default runtime may not work with its cgroups."""
+        """Return the flag that selects runc by its path, because the machine's default runtime may not work with its
+        cgroups."""
         runc = shutil.which("runc")
         if runc is None:
             raise MissingProgram("runc", "runc", "it runs the steps of this build")
         return (f"--runtime={runc}",)
 
     def _policy(self) -> Sequence[str]:
-        """Use the machine's signature policy. Without one, every image is accepted, as in Docker."""
+        """Return the flag for a signature policy that accepts every image, as Docker does, unless the machine has its
+        own policy."""
         if Path("/etc/containers/policy.json").exists():
             return ()
         policy = self.conf / "policy.json"

@@ -25,8 +25,9 @@ from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _MOST_LAYERS_NAMED = 2_000
+"""How many of this node's layers a request for an image lists, so that the sender can leave them out."""
 _MOST_FAILURES, _PAUSE = 15, 1.0
-"""A transfer is given up after this many attempts in a row that bring nothing, this many seconds apart."""
+"""A transfer fails after this many consecutive attempts without progress. The pause between them is in seconds."""
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
 """The policies under which an image in the store is not pulled again."""
@@ -41,7 +42,7 @@ class Pulled:
     digest: str
     """The digest in the registry."""
     newer: bool
-    """Whether the name stood for another image, or for none, before the pull."""
+    """Whether the pull gave the name a different image than it had before."""
 
 
 Fetch = Callable[[str, Sequence[str]], AsyncGenerator[Piece]]
@@ -50,6 +51,8 @@ Raises NotFound if no node has it."""
 
 
 class Pulls:
+    """Brings images into the store. Concurrent requests for one image share a download."""
+
     def __init__(self, library: Library) -> None:
         self._library = library
         self._pulled_file = library.buildah.conf / "pulled.json"
@@ -62,7 +65,8 @@ class Pulls:
         await self._pulls.end()
 
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
-        """See ImagePort. The policies are Compose's. A reference with a digest is never pulled twice."""
+        """Return an image's configuration, first pulling the image if Compose's pull `policy` requires it. A reference
+        with a digest is never pulled twice."""
         if policy in _LAZY:
             answer = self._answers.get(reference)
             if answer is not None and answer[0] == self._library.store.stamp():
@@ -82,7 +86,8 @@ class Pulls:
         return config
 
     def _find(self, reference: str) -> StoredImage | None:
-        """Look an image up in the store. The digest of an index stands only for its member for this node."""
+        """Look an image up in the store. The digest of a multi-platform index matches only the image for this node's
+        architecture."""
         image, digest = self._library.store.find(reference), reference.partition("@")[2]
         if (
             image is not None
@@ -119,8 +124,7 @@ class Pulls:
             except PyswarmError as error:
                 raise Invalid(
                     f"{refusal}; no other node could supply it either: {error}. If it was built in the "
-                    "cluster, deploy the "
-                    "stack again or use `pyswarm image load`"
+                    "cluster, deploy the stack again or use `pyswarm image load`"
                 ) from error
 
     async def _fetch_once(self, reference: str) -> None:
@@ -193,7 +197,7 @@ class Pulls:
         self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
-        """Receive an image's files and return its manifests. A transfer that has begun continues after it breaks."""
+        """Receive an image's files and return its manifests. An interrupted transfer is resumed."""
         check, most, failures = partial(_check_platform, parse(reference).digest), 0, 0
         while True:
             if self.fetch is None:
@@ -205,7 +209,8 @@ class Pulls:
             except Unavailable:
                 failures = 0 if download.size > most else failures + 1
                 most = max(most, download.size)
-                if failures >= (_MOST_FAILURES if most else 2):  # a second attempt avoids a direct connection
+                # Even if nothing has arrived, try once more: the second attempt goes through the manager.
+                if failures >= (_MOST_FAILURES if most else 2):
                     raise
             await asyncio.sleep(_PAUSE if most and failures else 0)
 
@@ -215,6 +220,7 @@ class Pulls:
             await self._fetch_once(reference)
 
     def pull_times(self) -> dict[str, float]:
+        """Return the Unix time of the last pull of each reference."""
         try:
             return cast("dict[str, float]", json.loads(self._pulled_file.read_bytes()))
         except (FileNotFoundError, ValueError):
@@ -228,14 +234,15 @@ class Pulls:
 
 
 def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
-    """Raise Invalid if another node offers its own member of an index, and that is not for this node's architecture."""
+    """Raise Invalid if the sending node has a multi-platform image only for other architectures than this node's."""
     members = members_of(manifests.get(digest, b""))
     offered = {
         str(platform.get("architecture", "")) for member, platform in members.items() if member in manifests
     }
     if offered - {""} and node_architecture() not in offered:
         raise Invalid(
-            f"the other node has the image for {', '.join(sorted(offered))}, not for {node_architecture()}"
+            f"cannot copy image {digest} from another node: that node has it only for "
+            f"{', '.join(sorted(offered))}, not for {node_architecture()}"
         )
 
 
@@ -254,14 +261,15 @@ def max_age(policy: str) -> float:
 
 
 def _from_nodes_first(reference: str, policy: str) -> bool:
-    """Return whether to ask the other nodes before a registry. A name without a registry may be that of an image built
-    in the cluster, and an image that another node has need not be downloaded again."""
+    """Return whether to ask the other nodes before a registry. This is the case for a pinned image that may have been
+    built in the cluster: its pull policy is `build`, or its name has no registry."""
     if "@" not in reference or policy == "never":
         return False
     return policy == "build" or parse(reference).made_name.startswith("localhost/")
 
 
 def absent(reference: str, policy: str) -> str:
+    """Return the error message for an image that is missing after its pull policy was applied."""
     if policy == "build":
         return (
             f"no such image: {reference} is built, not pulled, and no node that can be reached has it; deploy the "

@@ -56,7 +56,7 @@ class Pushes:
 
 
 def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
-    """Return the error for a failed push. Of a refusal only the last part is kept, which is the registry's own text."""
+    """Return the error for a failed push. If access was denied, it quotes only the registry's own message."""
     # Later versions of buildah, such as Debian 13's, leave out the registry's error code "unauthorized".
     if not any(words in reason for words in ("unauthorized", "authentication required", "denied")):
         return Invalid(f"cannot push image {reference}: {reason}")

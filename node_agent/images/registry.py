@@ -77,7 +77,7 @@ class Registry:
         self._mirrors = [connect(url.netloc, Credentials(), plain=url.scheme == "http") for url in mirrors]
 
     def digest(self, reference: Reference) -> str:
-        """Return the reference's own digest, or else the one that its tag has. Raises as `published`."""
+        """Return the digest in the reference, or else look up its tag. Raises the same errors as `published`."""
         return reference.digest or self.published(reference)
 
     def published(self, reference: Reference) -> str:
@@ -94,7 +94,7 @@ class Registry:
         return digest if is_digest(digest) else self.manifest(reference).digest
 
     def manifest(self, reference: Reference) -> Manifest:
-        """Fetch the manifest or index that a reference names. Raises as `published`."""
+        """Fetch the manifest or index that a reference names. Raises the same errors as `published`."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
         headers, data = self._ask("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
         found = f"sha256:{hashlib.sha256(data).hexdigest()}"

@@ -19,7 +19,7 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.images.registry_http import proxy_handler
 
 DOWNLOAD_TIMEOUT = 60.0
-"""Seconds that a server may send nothing during a download."""
+"""A download fails after this many seconds without data."""
 _HTTP = ("http://", "https://")
 _GIT = ("git://", "git@", "ssh://", "github.com/")
 

@@ -30,7 +30,7 @@ _ATTEMPTS = 3
 
 
 class StageBuilder:
-    """The stages of one build."""
+    """Builds the stages of one Dockerfile, each at most once."""
 
     def __init__(
         self,
@@ -41,7 +41,8 @@ class StageBuilder:
         build: Build,
         progress: Progress,
     ) -> None:
-        """Without `files` the context may change at any time, and only buildah can tell whether a COPY is cached."""
+        """`files` is None for a context that may change during the build. Each COPY is then left to buildah's own
+        cache."""
         self._library = library
         self._cache = cache
         # A translation includes the labels and the target, and its base images have been pulled.
@@ -92,7 +93,8 @@ class StageBuilder:
             return image_id
 
     async def _inputs(self, translation: Translation, steps: Sequence[Step], reads: resume.Reads) -> str:
-        """Return a text with everything but the previous image that the last of `steps` depends on; "" if unknown."""
+        """Return the inputs of the last of `steps`, other than its parent image, as text for its cache key; "" if
+        they cannot be determined."""
         request = self._request
         stages = [await self.image_of(translation, name) for name in reads.stages]
         place = request.additional_contexts[reads.context] if reads.context else request.context
@@ -103,8 +105,8 @@ class StageBuilder:
         return ascii((steps[-1].text, request.platforms, stages, files, arguments)) if known else ""
 
     def _cached(self, base: str, inputs: Sequence[str]) -> list[str]:
-        """Return the base and the images of the first steps, as far as the cache has them. To export its cache, buildah
-        has to see every step."""
+        """Return the base image, followed by the cached image of each step up to the first cache miss. With
+        `cache_to` nothing counts as cached, because buildah can export only the steps that it sees."""
         images = [base]
         for each in () if self._request.no_cache or self._request.cache_to else inputs:
             if not each or not (image_id := self._cache.find(_key(images[-1], each))):
@@ -113,7 +115,7 @@ class StageBuilder:
         return images
 
     def _report(self, heading: str, steps: Sequence[Step], images: Sequence[str]) -> None:
-        """Print the steps that are skipped as buildah would."""
+        """Report the cached steps in the format of buildah's own output."""
         total, count = shown(steps), 0
         for number, (step, image_id) in enumerate(zip(steps, images, strict=False)):
             if step.original:
@@ -153,10 +155,11 @@ class StageBuilder:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
     def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
-        """Record the images of a buildah run of `ran` steps from `start`, whose last steps have these inputs.
+        """Add the images of one buildah run to the cache. It ran `ran` steps on the image `start` and produced
+        `result`; `inputs` belong to its last steps.
 
-        They are read from the store and not from buildah's output, into which a step can print anything. Each step adds
-        one image and one entry to the history. If that is not what is found, nothing is recorded."""
+        The images are read from the store and not from buildah's output, into which a step can print anything. Each
+        step should have added one image and one history entry; otherwise nothing is recorded."""
         store = self._library.store
         image = self._library.get(result)
         chain = [image, *store.ancestors(image)][: len(inputs)][::-1]

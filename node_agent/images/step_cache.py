@@ -1,4 +1,4 @@
-"""The index of the build cache: which image a step gave, by a key that covers everything the step depends on.
+"""The index of the build cache. It maps a key, which covers all inputs of a build step, to the image it produced.
 
 buildah finds a cached COPY only after it has copied the files again, and mounts a container for every cached step. A
 lookup here costs neither."""

@@ -26,7 +26,7 @@ _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """The largest manifest or index in bytes, as in registries."""
 VARIANT = "localhost/pyswarm-variant:"
-"""The prefix of the hidden names that `node_agent.images.stripping` gives."""
+"""The name prefix of image variants (see `node_agent.images.stripping`). These names are hidden from users."""
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 
@@ -51,11 +51,11 @@ class Layer:
     """An unpacked layer in the store."""
 
     digest: str
-    """Of its uncompressed archive, which has `size` bytes."""
+    """The digest of the layer's uncompressed tar archive, which has `size` bytes."""
     size: int
     directory: Path
     tar_split: Path
-    """The archive without its files' contents."""
+    """The file with the archive's headers and padding, from which the exact archive can be rebuilt."""
 
 
 def unix_time(text: str) -> float:
@@ -86,10 +86,10 @@ def _record(entry: Mapping[str, Any]) -> StoredImage:
 
 
 class ImageStore:
-    """The store in one root directory. What it has read is cached until the file changes."""
+    """Read access to the image store in one root directory. Each file is parsed again only when it has changed."""
 
     def __init__(self, root: Path, kept: Path) -> None:
-        """`kept` is a directory of additional manifests by whose digests images are found (see
+        """`kept` is a directory of additional manifests, so that images are also found by those digests (see
         `node_agent.images.transfer`). Each file is named after the image's id and its own digest."""
         self._kept = kept
         self._root = root
@@ -130,7 +130,7 @@ class ImageStore:
         by_digest: dict[str, StoredImage] = {}
         for image in reversed(self._images):
             for digest in {*image.digests, *kept.get(image.id, ())}:
-                # The members of an index share its digest: the one for this node wins.
+                # All images of a multi-platform index share its digest: prefer this node's architecture.
                 if digest not in by_digest or self._is_native(image):
                     by_digest[digest] = image
         self._by_digest = by_digest
@@ -165,8 +165,8 @@ class ImageStore:
         return {digest: path.read_bytes() for digest, path in sorted(files.items()) if path.is_file()}
 
     def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
-        """Store additional manifests for an image, so that it is found by their digests. Those of deleted images are
-        removed."""
+        """Store additional manifests for an image, so that it is found by their digests. Also remove the stored
+        manifests of deleted images."""
         self._kept.mkdir(mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
             path = self._kept_file(image_id, digest)
@@ -192,7 +192,7 @@ class ImageStore:
         return self._root / "overlay" / layer / "diff"
 
     def has(self, image_id: str) -> bool:
-        """Return whether there is an image with this whole id."""
+        """Return whether there is an image with this full id."""
         self.images()
         return f"sha256:{image_id}" in self._whole_ids
 

@@ -1,7 +1,8 @@
-"""Variants of an image without its ONBUILD triggers or volumes, which buildah would act on when it must not.
+"""Creates variants of an image without its ONBUILD triggers or volumes, to keep buildah from acting on them.
 
 `buildah from` runs an image's triggers on the node, even for a container that is only going to be mounted. And buildah
-1.28 discards what a build's RUN writes below a volume. A variant shares its image's layers. It is build cache.
+1.28 discards what a build's RUN writes below a volume. A variant shares its image's layers, and is pruned like
+build cache.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ def triggers(library: Library, image_id: str) -> Sequence[str]:
 
 
 async def stripped(library: Library, image_id: str, *, volumes: bool = False) -> str:
-    """Return the id of the image without its triggers and, if asked, its volumes: its own id if it has none."""
+    """Return the id of a variant of the image without its ONBUILD triggers and, with `volumes`, without its volumes.
+    If there is nothing to remove, return the image's own id."""
     image = library.get(image_id)
     raw = library.store.raw_config(image)
     config = raw.get("config") or {}

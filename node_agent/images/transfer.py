@@ -1,14 +1,15 @@
-"""The format in which an image travels between nodes: its manifests, then the files of a `dir:` copy, in pieces.
+"""The format of an image transfer between nodes: the image's manifests, then its files in buildah's `dir:` layout.
 
-A node asks for the digest of a manifest or of an index. A store keeps layers unpacked, so its copy of an image from a
-registry has another manifest and digest. The original manifests are therefore sent too, and they prove what arrives:
-one of them has the requested digest; it names the configuration (an index does so through a member); the image's id is
-the digest of that configuration, which lists the digest of every unpacked layer; and buildah checks those on import.
-The receiver keeps the manifests, so that it finds the image by that digest and can pass it on.
+A node requests an image by the digest of its manifest or index. The store keeps layers unpacked, so an image that it
+exports has a different manifest and digest than in the registry. The original manifests are therefore sent too, and
+the receiver verifies this chain: one manifest has the requested digest; it names the image's configuration (an index
+does so through one of its manifests); the configuration's digest is the image's id; the configuration lists the digest
+of every uncompressed layer; and buildah checks those digests on import. The receiver keeps the manifests, so that it
+finds the image by the requested digest and can send it to further nodes.
 
-The receiver names the layers that it has, and the sender leaves those out. A node older than 0.3.0 sends them all.
-After a broken transfer it also names the layers that it has in part, as `DIGEST@SIZE`. A sender that continues such a
-layer begins it with a piece named `HEX@SIZE`; any other first piece starts its file from the beginning.
+The receiver lists the layers that it already has, and the sender leaves them out. A node older than 0.3.0 sends all
+layers. After an interrupted transfer, the receiver also lists its partial layers, as `DIGEST@SIZE`. To resume such a
+layer, the sender names its first piece `HEX@SIZE`; any other first piece starts the file from the beginning.
 """
 
 from __future__ import annotations
@@ -37,8 +38,8 @@ _PARTIAL = re.compile(r"(sha256:[0-9a-f]{64})@([0-9]{1,15})")
 
 
 def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, bytes]:
-    """Return the files of a `dir:` copy other than its layers. buildah imports such a copy without the files of the
-    layers that are already in its store."""
+    """Return the files of an image in buildah's `dir:` layout, except its layers. To import that directory, buildah
+    needs only the layers that its store lacks."""
     image_id = hashlib.sha256(config).hexdigest()
     manifest = {
         "schemaVersion": 2,
@@ -61,12 +62,12 @@ def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, byte
 
 
 def partial_layers(have: Iterable[str]) -> Mapping[str, int]:
-    """Return how many bytes a receiver has of each layer that it has in part."""
+    """Return the number of bytes already received of each partial layer, by digest."""
     return {found[1]: int(found[2]) for each in have if (found := _PARTIAL.fullmatch(each))}
 
 
 class Download:
-    """The files of a copy as they arrive in a directory, over one or more attempts."""
+    """Writes an image that another node sends into a directory, over one or more attempts."""
 
     def __init__(self, target: Path) -> None:
         self._target = target
@@ -78,7 +79,7 @@ class Download:
         return sum(self._sizes.values())
 
     def have(self) -> Sequence[str]:
-        """Return the entries that tell the next sender where to continue."""
+        """Return `DIGEST@SIZE` for each layer received so far, so that the next attempt can resume there."""
         return [f"sha256:{name}@{size}" for name, size in self._sizes.items() if len(name) == 64 and size]
 
     async def receive(
@@ -86,26 +87,27 @@ class Download:
     ) -> Mapping[str, bytes]:
         """Write the files of one attempt, and return the manifests by their digests.
 
-        `check` is given the manifests before any file is written, and may raise. Other files raise Invalid."""
+        `check` is given the manifests before any file is written, and may raise. An unexpected file name raises
+        Invalid."""
         proofs: dict[str, bytes] = {}
         begun: set[str] = set()
         async for name, data in arriving:
             found = _FILE.fullmatch(name)
             if found is None:
-                raise Invalid(f"an image's copy has no file {name!r}")
+                raise Invalid(f"the image transfer contains the unexpected file {name!r}")
             if len(proofs) + len(self._sizes) > MOST_FILES:
-                raise Invalid("an image's copy cannot have more than a thousand files")
+                raise Invalid(f"the image transfer contains more than {MOST_FILES} files")
             if name.startswith(PROOF):
                 proofs[name] = proofs.get(name, b"") + data
                 if len(proofs[name]) > MANIFEST_LIMIT:
-                    raise Invalid("the image's manifest is too long")
+                    raise Invalid(f"the image's manifest is too long: the limit is {MANIFEST_LIMIT} bytes")
                 continue
             if not begun:
                 check(_by_digest(proofs.values()))
             name = name.partition("@")[0]
             offset = self._sizes[name] if name in begun else int(found[1] or 0)
             if offset > self._sizes.get(name, 0):
-                raise Invalid(f"the image's file {name} continues after bytes that have not arrived")
+                raise Invalid(f"the image transfer resumes {name} after bytes that have not arrived")
             begun.add(name)
             await asyncio.to_thread(_write, self._target / name, offset, data)
             self._sizes[name] = offset + len(data)

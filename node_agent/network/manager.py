@@ -304,7 +304,8 @@ class NetworkManager:
         return self._port_plan[1]
 
     def _claim_and_plan(self, inputs: _PortInputs) -> published_ports.PortPlan:
-        """Blocking, for as long as a second with tens of thousands of ports."""
+        """Reserve the published ports and plan their rules. Blocks for up to a second with tens of thousands of
+        ports."""
         published = [
             published_ports.Published(task_id=task_id, port=port, address=address)
             for task_id, address, ports in inputs.own

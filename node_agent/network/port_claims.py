@@ -31,8 +31,8 @@ _HINT = "choose another port, publish it in ingress mode, or limit the service t
 class PortClaims:
     def __init__(self) -> None:
         self._held: dict[tuple[str, str, int], socket.socket | None] = {}
-        """Sockets bound to published ports: by address, protocol, port. None for a port that was found free, but is not
-        kept bound because the process would run out of file descriptors."""
+        """The sockets bound to published ports, by address, protocol and port. None for a port that was found free, but
+        is not kept bound because the process would run out of file descriptors."""
         self.complete = True
         """Whether the last `hold` got every port, so that repeating it would change nothing."""
         self._not_held: set[tuple[str, str, int]] = set()

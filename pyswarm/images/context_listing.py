@@ -3,7 +3,8 @@
 A client and a node compare listings to find the files that must travel, and the node derives its cache keys from one.
 A listing is compared in parts, so that a small change costs little traffic in a context of any size.
 
-The dialogue, in which each list of messages ends with an empty one:
+The node keeps a copy of the context, called its mirror. In the protocol that updates it, each list of messages ends
+with an empty one:
 
     node:    the digest of each part of its mirror's listing
     client:  each part that differs, as JSON `[number, {path: entry}]`
@@ -33,7 +34,7 @@ MAIN = "context"
 """The folder of a mirror that holds the build context itself."""
 _READ = 1024 * 1024
 _UNPREDICTABLE = re.compile(r"[\[\\$]|\*\*|(^|/)\.\.(/|$)")
-"""Matches a source whose files are not worked out here."""
+"""Matches a COPY source with a pattern that is too complex to evaluate here."""
 
 
 class Entry(NamedTuple):

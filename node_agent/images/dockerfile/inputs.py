@@ -68,7 +68,7 @@ class Inputs:
 
     images: dict[Image, BaseImage] = field(default_factory=dict[Image, BaseImage])
     digests: dict[Contents, str] = field(default_factory=dict[Contents, str])
-    """A text that changes whenever the files do."""
+    """For each mount, a digest of its files."""
     options: dict[Option, bool] = field(default_factory=dict[Option, bool])
 
 

@@ -1,4 +1,4 @@
-"""The files that buildah is given, and its output translated back into the user's terms."""
+"""A translated Dockerfile, and the mapping of buildah's output back to the instructions that the user wrote."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Translation:
 
 
 def shown(steps: Sequence[Step]) -> int:
-    """Return how many of the steps are the user's."""
+    """Return how many of the steps the user wrote, as opposed to those that the translation added."""
     return sum(1 for step in steps if step.original)
 
 

@@ -1,4 +1,4 @@
-"""What the steps of a translated stage read, and the Dockerfile that continues a stage from a cached step."""
+"""Determines the inputs of each build step, and writes the Dockerfile that continues a stage after its cached steps."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Reads:
 
 
 def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
-    """Return what a step reads. `contexts` are the request's additional contexts."""
+    """Return a step's inputs. `contexts` are the request's additional contexts."""
     each = _parsed(step)
     origins = sources(each)
     found = Reads(
@@ -72,9 +72,10 @@ def base_of(steps: Sequence[Step]) -> str:
 
 
 def last_resumable(steps: Sequence[Step]) -> int:
-    """Return the most steps after FROM that can be skipped while later ones still run.
+    """Return how many steps after FROM can at most be taken from the cache if later steps must still run.
 
-    A new FROM would run ONBUILD triggers and act on volumes, and ENTRYPOINT resets a CMD that is inherited."""
+    The stage continues with a new FROM. That would run ONBUILD triggers and act on volumes, and a later ENTRYPOINT
+    would reset the inherited CMD."""
     keywords = [step.text.partition(" ")[0].upper() for step in steps[1:]]
     for number, keyword in enumerate(keywords):
         if keyword in ("ONBUILD", "VOLUME") or (keyword == "CMD" and "ENTRYPOINT" in keywords[number:]):
@@ -90,8 +91,10 @@ def heading(translation: Translation, number: int) -> str:
 def resumed(
     translation: Translation, number: int, done: int, image: str, stages: Mapping[str, str]
 ) -> Translation:
-    """Return the Dockerfile for the steps of a stage that follow the first `done` after FROM, which gave `image`.
-    `stages` has the image of each stage that they read. Arguments are declared again, since no image keeps them."""
+    """Return the Dockerfile for the rest of a stage whose first `done` steps after FROM produced `image`.
+
+    `stages` has the image of each stage that the remaining steps read. ARGs are declared again, because an image does
+    not store them."""
     steps = translation.stages[number]
     before, rest = steps[: done + 1], steps[done + 1 :]
     needs_arguments = any(step.text.startswith("RUN ") or "$" in step.text for step in rest)

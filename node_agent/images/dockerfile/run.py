@@ -95,8 +95,8 @@ def _fields(text: str, stage: Stage) -> dict[str, str]:
 
 
 def _mount(fields: dict[str, str], source: Source) -> list[str]:
-    """The cache goes by a step's text, so a bind mount adds the digest of its files to that text. It does so as the id
-    of a secret that does not exist, for which nothing is mounted."""
+    """Return the flags for one mount. buildah's cache key is a step's text, so a bind mount must add the digest of
+    its files to that text. It does so as the id of a secret that does not exist, for which nothing is mounted."""
     if fields["type"] != "bind":
         return [_flag(fields)]
     origin, digest = source(fields.get("from", ""), fields.get("source", ""))

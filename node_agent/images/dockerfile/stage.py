@@ -72,7 +72,7 @@ class Stage:
         """Return a word that buildah expands to exactly `value`, and that differs for different values.
 
         A line break cannot be written in a Dockerfile, so it stays a reference to the variable that it came from.
-        The digest of the value is appended as the name of an unset variable, because the cache goes by the text."""
+        The digest of the value is appended as the name of an unset variable, because the text is the cache key."""
         if "\n" not in value:
             return shlex.quote(value)
         names = {text: name for name, text in {**self.arguments, **self.env}.items() if "\n" in text}
@@ -83,7 +83,7 @@ class Stage:
         )
         if "\n" in word:
             raise Invalid(
-                "a variable with several lines can only be used whole outside of RUN: change it in a RUN step"
+                "outside of RUN, a variable with several lines can only be used whole: modify it in a RUN step"
             )
         return f"{word}${{PYSWARM_{short_digest(value)}}}"
 

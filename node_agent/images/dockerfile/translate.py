@@ -169,7 +169,7 @@ class _Translator:
         return reference, require(self._inputs.digests, Contents(reference, stage=True))
 
     def _finish(self, stage: Stage) -> None:
-        """Add the instructions that were held back, and the request's labels.
+        """Add the deferred instructions (VOLUME, EXPOSE, ONBUILD) and the request's labels to the last stage.
 
         buildah 1.28 discards what RUN writes below a VOLUME. It also forgets `--label` if the last step is cached."""
         late = (
@@ -242,7 +242,8 @@ class _Translator:
         return f"ARG {name}={stage.quote(value)}"
 
     def _copy(self, each: Instruction, stage: Stage) -> Iterator[str]:
-        """`--link` is dropped, since it changes only how layers are cached. Here-documents come from CONTEXT."""
+        """Translate COPY or ADD. `--link` is dropped, since it changes only how layers are cached. Here-documents are
+        copied from the additional context CONTEXT."""
         flags = [stage.expand(flag) for flag in each.flags if flag.partition("=")[0] != "--link"]
         flags = [
             f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
@@ -334,8 +335,8 @@ def _assignments(each: Instruction, stage: Stage) -> str:
 
 
 def _workdir(each: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
-    """buildah stores a new working directory only with the next step that makes a layer, and not always as the current
-    user's. Unless that makes no difference, the directory is created by copying nothing into it."""
+    """Translate WORKDIR. buildah creates the directory only in the next step that makes a layer, and not always with
+    the current user as its owner. Where that matters, an added COPY of an empty directory creates it."""
     path = posixpath.join(stage.working_dir, stage.expand(each.rest))
     stage.working_dir = "/" + posixpath.normpath(path).lstrip("/")
     yield f"WORKDIR {stage.quote(stage.working_dir)}"
