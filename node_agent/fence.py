@@ -1,9 +1,10 @@
 """Fencing: a node that has lost contact with the managers stops the tasks that will fail over to another node.
 
-A volume with `failover` is taken over when its home node has been down for that long. The managers count from when they
-miss the node. The node counts from when it last heard from them, which is earlier: after half the time the agent stops
-the tasks gracefully. Shortly before the time is up, `node_agent.fence_watchdog` kills what still runs, so that the
-fence also holds when the agent is stopped or hangs.
+This prevents split brain, in which two nodes write to copies of one volume. Another node takes over a volume when its
+home node has been down for the `failover` time. The managers count from when they mark the node down. The node counts
+from when it last heard from them, which is earlier: after half the time the agent stops the tasks gracefully. Shortly
+before the time is up, `node_agent.fence_watchdog` kills the remaining containers, so that fencing also works when the
+agent is stopped or hangs.
 """
 
 from __future__ import annotations

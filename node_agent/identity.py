@@ -1,4 +1,5 @@
-"""Renews this node's certificate before it expires, and changes its role when it is promoted or demoted.
+"""Certificate rotation: renews this node's certificate before it expires, and changes the node's role when it is
+promoted or demoted.
 
 A renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager certificate and
 starts a manager, which joins the others automatically. A demoted node stops its manager only after its node record

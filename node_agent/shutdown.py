@@ -1,4 +1,4 @@
-"""Orderly machine shutdown: stops each container as its service specifies, and notifies the managers.
+"""Graceful shutdown of the machine: stops each container as its service specifies, and notifies the managers.
 
 In all other cases an exiting agent leaves its containers running. systemd would stop them itself, with SIGTERM
 regardless of their stop signal and with SIGKILL after its own timeout. So the agent asks systemd to wait (see

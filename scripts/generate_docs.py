@@ -111,7 +111,9 @@ def _key_rows(part: type[Part], prefix: str) -> Iterator[Sequence[str]]:
         shape: Any = attribute.shape
         key = prefix + (attribute.key or name)
         yield f"`{key}`", _type_name(shape), default.removesuffix(".") or _default(attribute), description
-        inner = getattr(shape, "inner", shape)
+        inner = shape
+        while hasattr(inner, "inner"):
+            inner = inner.inner
         if isinstance(inner, shapes.Obj) and inner.part is not None:
             yield from _key_rows(inner.part, f"{key}.")
 
@@ -143,6 +145,8 @@ def _default(attribute: Attribute) -> str:
         return ""
     if isinstance(attribute.shape, shapes.Duration) and isinstance(attribute.default, float):
         return f"`{format_duration(round(attribute.default * 1e9))}`"
+    if isinstance(attribute.default, bool):
+        return f"`{str(attribute.default).lower()}`"
     return f"`{attribute.default}`"
 
 

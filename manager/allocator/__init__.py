@@ -1,4 +1,4 @@
-"""Allocates IP addresses, virtual IPs, published ports, subnets and VXLAN network identifiers."""
+"""IP address management (IPAM): allocates addresses, virtual IPs, published ports, subnets and VXLAN identifiers."""
 
 from manager.allocator.allocator import Allocator
 from manager.allocator.ports import check_ports, needs_ingress, publishes

@@ -1,4 +1,6 @@
-"""The event stream: existing objects, recent commits, and each new change as it is committed."""
+"""The event stream: existing objects, recent commits, and each new change as it is committed.
+
+Each event names the user who made the change, so a client can keep an audit log from the stream."""
 
 from __future__ import annotations
 

@@ -1,2 +1,4 @@
-"""Deploys from git. `remote` runs the git program, `follower` decides when, and `sources` has the changes to a stack's
-`GitSource`. Loading, building and deploying a commit is the work of a child process, `cli.releases.git_job`."""
+"""Deploys from git (GitOps).
+
+`remote` runs git, `follower` decides when to check a repository and deploy, and `sources` updates a stack's
+`GitSource`. A child process, `cli.releases.git_job`, loads, builds and deploys each commit."""

@@ -1,4 +1,4 @@
-"""Encryption of secrets at rest ("sealing"), so that the store is useless without the managers' key.
+"""Encryption at rest ("sealing") of secrets and stored objects, so that the store is useless without the managers' key.
 
 It uses AES-256-GCM with a key that each manager keeps in its state directory (mode 0600). The first byte of sealed data
 is the format and the next four identify the key, so a wrong key can be distinguished from corruption."""

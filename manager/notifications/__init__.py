@@ -1,2 +1,4 @@
-"""Notifications. `problems` and `deploys` decide what to say, `watcher` stores it in each channel's `outbox`, and
-`delivery` has the child process `send` pass it to Apprise."""
+"""Notifications (alerting).
+
+`problems` and `deploys` compose the messages, `watcher` queues them in each channel's `outbox`, and `delivery` runs the
+child process `send`, which passes them to Apprise."""

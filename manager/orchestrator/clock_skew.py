@@ -1,4 +1,5 @@
-"""Corrects stored times that lie in the future, because the clock was set back or a previous leader's clock was ahead.
+"""Corrects clock skew: stored times that lie in the future, because the clock was set back or a previous leader's clock
+was ahead.
 
 Otherwise restarts, updates, cron jobs and backups would wait until that time, and a slot would mistake an exited task
 for its newest. All future times are moved back by the same amount, until the latest one is now, so their order and

@@ -1,7 +1,8 @@
-"""Deletes old versions of secrets and configs once no service, rollback spec, task or revision needs them.
+"""Garbage collection of secrets and configs: deletes old versions once no service, rollback spec, task or revision
+needs them.
 
-When a stack's file changes, the deploy creates a new version of the object, with its own name and the label
-`pyswarm.version-of`, and updates the services to it. Keys: `("secret", id)`, `("config", id)`."""
+Secret rotation leaves such versions: when a stack's file changes, the deploy creates a new object, with its own name
+and the label `pyswarm.version-of`, and updates the services to it. Keys: `("secret", id)`, `("config", id)`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Global services: one task on every node that is ready, active and meets the constraints."""
+"""Global services (like a DaemonSet): one task on every node that is ready, active and meets the constraints."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rolling updates and rollbacks. All their state is in the service and its tasks.
+"""Rolling updates (zero-downtime with `start-first`) and rollbacks. All their state is in the service and its tasks.
 
 An update is in progress while `update_status` is `updating` or `rollback_started`. A task that replaces a running one
 has `rollout="replacing"`, and one that fills an empty slot has `filling`. Such a task is *in flight* until it has been

@@ -1,4 +1,5 @@
-"""Volume replicas: decides which are due, and which one a service fails over to when the home node is lost.
+"""Volume replication and failover: decides which replicas are due for an update, and which one takes over when the
+home node is lost.
 
 Keys: `("failover", volume id)`. When the home node has been down for a volume's `failover` time, the volume fails over
 to the node with the newest replica. Agents that cannot reach a manager stop such tasks before then

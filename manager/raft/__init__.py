@@ -1,1 +1,1 @@
-"""The managers' Raft group: the etcd child process, membership, joining and leaving."""
+"""The managers' Raft group, for high availability: the etcd child process, quorum, membership, joining and leaving."""

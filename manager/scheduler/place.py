@@ -2,8 +2,8 @@
 
 Spread, the default, keeps the branches of the preference tree even. Within a branch, nodes on which this version of the
 service recently failed at least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks of the service
-comes first, then the one with the fewest tasks in total. Binpack prefers the node with the most reservations. Removal
-uses the reverse order."""
+comes first, then the one with the fewest tasks in total. Spreading acts as a soft anti-affinity between replicas.
+Binpack (bin packing) prefers the node with the most reservations. Removal uses the reverse order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Backup and restore of the cluster's state: every object at one revision, in one file.
+"""Backup and restore of the cluster's state, for disaster recovery: every object at one revision, in one file.
 
 The file holds objects, not etcd's database, so it can be restored into any version of etcd and read by any later
 version of pyswarm. It includes the keys that encrypt secrets, so it must be protected like them, or encrypted with a

@@ -1,4 +1,4 @@
-"""Registry credentials: X-Registry-Auth headers, and the short-lived auth files that buildah reads."""
+"""Credentials for a private registry: X-Registry-Auth headers, and the short-lived auth files that buildah reads."""
 
 from __future__ import annotations
 

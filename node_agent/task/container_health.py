@@ -1,4 +1,4 @@
-"""Runs a container's health checks for as long as the container runs."""
+"""Runs a container's health checks, which act as its readiness and liveness probes, while the container runs."""
 
 from __future__ import annotations
 

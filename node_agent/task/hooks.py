@@ -1,4 +1,4 @@
-"""Lifecycle hooks: commands that are run in a container after its start and before its stop."""
+"""Lifecycle hooks (`post_start`, `pre_stop`): commands that run in a container after its start and before its stop."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Prepares a container's inputs: its image, root file system, mounts, host name, network and shared namespaces."""
+"""Prepares a container's inputs: its image, root file system, mounts, host name, network, and the namespaces that a
+sidecar shares with another container."""
 
 from __future__ import annotations
 

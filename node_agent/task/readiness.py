@@ -1,4 +1,4 @@
-"""Detects when a container's server accepts connections. A new task receives traffic only from then on."""
+"""Readiness: detects when a container's server accepts connections. A new task receives traffic only from then on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How a node reaches registries: without TLS, through mirrors, through a proxy, with their own certificates."""
+"""A node's registry settings: insecure registries, registry mirrors, an HTTP proxy and per-registry certificates."""
 
 from __future__ import annotations
 

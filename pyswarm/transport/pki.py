@@ -2,7 +2,7 @@
 
 As in Swarm, a certificate's subject identifies its owner. CN is the node's id and O the cluster's id. OU is the role:
 `swarm-manager`, `swarm-worker`, `swarm-client` for an administrator's command line, or `swarm-user` for a named user's,
-whose id is then the CN. Keys are ECDSA P-256.
+whose id is then the CN. Keys are ECDSA P-256. Nodes and clients use these certificates for mutual TLS (mTLS).
 
 Nothing here reads the clock; the caller passes the time."""
 

@@ -1,4 +1,4 @@
-"""Slow down password guessing: after a few failed sign-ins, each further failure doubles the wait.
+"""A rate limit against password guessing: after a few failed sign-ins, each further failure doubles the wait.
 
 Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. So
 that an attacker cannot lock a user out, an address from which the user has signed in before counts only its own

@@ -1,4 +1,4 @@
-"""Plans one network on this node: its bridge and VXLAN device, forwarding entries and VIP rules."""
+"""Plans one network on this node: its bridge and VXLAN device, forwarding entries, and load balancing for VIPs."""
 
 from __future__ import annotations
 
