@@ -55,9 +55,9 @@ class Certifying:
     controller: Controller
     reports: dict[str, ProxyReport] = field(default_factory=dict)
     addresses: list[str] = field(default_factory=lambda: ["127.0.0.1"])
-    """What every name resolves to for the leader."""
+    """The addresses to which the leader resolves every name."""
     problems: tuple[Reason, ...] = ()
-    """What the proxy reports instead of serving anything."""
+    """If set, the proxy reports these problems and serves nothing."""
     silent: bool = False
     """Whether the proxy reports nothing."""
 
@@ -101,7 +101,7 @@ class Certifying:
 async def certifying(
     objects: Sequence[Object] = (), store: MemoryStore | None = None
 ) -> AsyncGenerator[Certifying]:
-    """Lead until the block ends. Give the same `store` again to play the next leader."""
+    """Run a leader for the duration of the block. Pass the same `store` again to simulate the next leader."""
     clock = SystemClock()
     controller = Controller(store or MemoryStore(), State(RandomIds()), [CertificateReconciler()], clock)
     leader = Certifying(controller)

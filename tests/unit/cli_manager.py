@@ -56,7 +56,7 @@ class Played:
 
     logs: list[LogMessage] = field(default_factory=list[LogMessage])
     answers: dict[str, Any] = field(default_factory=dict[str, Any])
-    """By verb; an exception is raised."""
+    """The scripted reply for each command verb. If it is an exception, it is raised."""
     asked: list[tuple[str, dict[str, Any]]] = field(default_factory=list[tuple[str, dict[str, Any]]])
     received: bytes = b""
     execs: list[Any] = field(default_factory=list[Any])
@@ -76,7 +76,7 @@ class PlayedControl(Control):
         first = await anext(messages)
         self.played.asked.append((first.verb, json.loads(first.args)))
         if first.verb == "image.build" and "mirror" in json.loads(first.args):
-            self.played.asked.pop()  # plays a node before 0.3.0, which takes only archives
+            self.played.asked.pop()  # simulates a node older than 0.3.0, which accepts only archives
             yield NodeReply.of_error(Invalid("image.build: unknown arguments mirror"))
             return
         if not first.eof and first.verb == "image.build":
@@ -102,7 +102,7 @@ class PlayedControl(Control):
 
 
 def _tails(messages: Sequence[LogMessage], request: LogsRequest) -> list[LogMessage]:
-    """What the agents would send of these."""
+    """Return the last lines of each log, as the agents would send them."""
     until = round(request.until * 1e9)
     found: list[LogMessage] = []
     for task in dict.fromkeys(each.task_id for each in messages):
@@ -115,7 +115,7 @@ def _tails(messages: Sequence[LogMessage], request: LogsRequest) -> list[LogMess
 
 
 class CliManager:
-    """The server and, for the test, the command line in front of it."""
+    """A running manager, and a way to run `pyswarm` commands against it."""
 
     def __init__(
         self,
@@ -125,7 +125,7 @@ class CliManager:
         node_id: str = NODE,
         objects: Sequence[Object] = (),
     ) -> None:
-        """`live` runs the reconcilers too; without, `objects` stay as they are given."""
+        """With `live`, the reconcilers run too. Otherwise `objects` stay unchanged."""
         self._objects = objects
         self.run_dir = run_dir
         self.played = Played()
@@ -200,7 +200,7 @@ class CliManager:
         return asyncio.run_coroutine_threadsafe(self._controller.submit(mutation), self._loop).result(20)
 
     def report(self, task: Task, status: TaskStatus) -> None:
-        """What the task's agent reports."""
+        """Act as the task's agent reporting a status."""
         self.note(task, status=status)
 
     def report_usage(self, node: Node, stats: MachineStats) -> None:
@@ -232,7 +232,7 @@ class CliManager:
         raise AssertionError("what the test waits for did not happen within 20 s")
 
     def objects(self, question: Callable[[View], T]) -> T:
-        """An answer from the manager's view."""
+        """Run a query on the manager's view of the cluster state, and return its result."""
         assert self._controller is not None
         return asyncio.run_coroutine_threadsafe(self._controller.read(question), self._loop).result(20)
 
@@ -247,7 +247,7 @@ class CliManager:
 
 
 class Program(click.Command):
-    """What CliRunner calls: the console script's own `run`, which maps errors to exit codes."""
+    """The entry point for CliRunner: the console script's own `run`, which maps errors to exit codes."""
 
     def main(self, args: Sequence[str] | None = None, *_: Any, **__: Any) -> Any:
         raise SystemExit(run(list(args or ()), App()))

@@ -1,8 +1,9 @@
-"""A cluster as objects, the Engine API over it for the real `docker` client, and what that client prints.
+"""A sample cluster, a fake Engine API that serves it to the real `docker` client, and a recorder of that client's
+output.
 
-`python -m tests.unit.docker_engine` runs docker's client (28 or newer) over the cases below and writes what it
-answers to tests/golden/docker_cli.json: review the difference. The tests hold pyswarm's own answers against that
-file, so they need no docker.
+`python -m tests.unit.docker_engine` runs Docker's client (28 or newer) on the cases below and writes its output to
+tests/golden/docker_cli.json; review the diff afterwards. The tests compare pyswarm's output with that file, so they do
+not need Docker.
 """
 
 from __future__ import annotations
@@ -73,7 +74,7 @@ from pyswarm.specs import (
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "docker_cli.json"
 FIXED = 1_760_000_000.0
-"""A moment that does not move, for times that are printed whole."""
+"""A fixed timestamp, for output that prints absolute times."""
 NODE1, NODE2 = "1" * 25, "2" * 25
 
 
@@ -82,7 +83,7 @@ def _id(letter: str) -> str:
 
 
 def world(now: float) -> list[Object]:
-    """Two nodes, services of each mode, tasks with a history, and one of each other noun."""
+    """Return two nodes, a service of each mode, tasks with a history, and one object of every other kind."""
     ports = (
         PortConfig(target_port=80, published_port=8080),
         PortConfig(target_port=81, published_port=8081),
@@ -359,7 +360,7 @@ LISTS: Mapping[str, Sequence[str]] = {
         "stack ps": "stack ps shop",
     }.items()
 }
-"""Command lines that docker and pyswarm answer alike."""
+"""Command lines for which Docker and pyswarm must print the same output."""
 
 CREATES: Mapping[str, Sequence[str]] = {
     "plain": ("nginx",),
@@ -595,7 +596,7 @@ class _Server(socketserver.ThreadingUnixStreamServer):
 
 
 class DockerClient:
-    """The real client in front of the played engine."""
+    """The real Docker client, connected to the fake Engine API."""
 
     def __init__(self, objects: Sequence[Object]) -> None:
         if shutil.which("docker") is None:
@@ -619,7 +620,7 @@ class DockerClient:
         shutil.rmtree(self._directory)
 
     def run(self, *arguments: str) -> dict[str, Any]:
-        """Exit code, output and error of one command line."""
+        """Run one command line, and return its exit code, standard output and standard error."""
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": self._directory,
@@ -632,7 +633,7 @@ class DockerClient:
         return {"code": done.returncode, "out": done.stdout, "err": done.stderr}
 
     def posted(self, *arguments: str) -> Any:
-        """The body that a command line sends."""
+        """Return the request body that a command line sends."""
         self.handler.posted.clear()
         done = self.run(*arguments)
         assert self.handler.posted, (arguments, done)
@@ -640,12 +641,12 @@ class DockerClient:
 
 
 def words(line: Sequence[str]) -> list[str]:
-    """A case's words without the quotes of its templates."""
+    """Return a case's arguments without the quotes around its templates."""
     return [word[1:-1].replace('\\"', '"') if word.startswith("'") else word for word in line]
 
 
 def record() -> dict[str, Any]:
-    """What docker's client answers to every case."""
+    """Record the output of Docker's client for every case."""
     with DockerClient(world(SystemClock().now())) as docker:
         lists = {name: docker.run(*words(line)) for name, line in LISTS.items()}
         common = ("--detach", "--no-resolve-image")

@@ -1,8 +1,8 @@
 """Parses `docker X --help` into the flags that each of Docker's commands accepts.
 
-`python -m tests.unit.docker_flags` asks the docker that is installed (28 or newer; no daemon is needed) and writes
-tests/golden/docker_flags.json: review the difference. The tests hold pyswarm's commands against that file, so they
-need no docker.
+`python -m tests.unit.docker_flags` runs the installed Docker CLI (28 or newer; no daemon is needed) and writes
+tests/golden/docker_flags.json; review the diff afterwards. The tests compare pyswarm's commands with that file, so they
+do not need Docker.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ ALONE = (
     *("build", "events", "exec", "history", "images", "info", "inspect", "kill", "load", "login", "logout"),
     *("logs", "ps", "pull", "push", "rmi", "save", "stats", "tag", "version"),
 )
-"""Commands without a noun; those on one machine's containers (run, start, cp, ...) are no part of a swarm."""
+"""Top-level commands. Those for one machine's containers (run, start, cp, ...) are left out, because a swarm does not
+use them."""
 
 _FLAG = re.compile(
     r"^ {2}(?: {4}|(?P<short>-\w), )(?P<name>--[\w-]+)(?: (?P<type>\S+))?(?: {2,}(?P<text>.*))?$"
@@ -49,7 +50,7 @@ def _commands(text: str) -> list[str]:
 
 
 def flags(text: str) -> dict[str, dict[str, str]]:
-    """Long name -> its short name, type ("" for a boolean) and default, "" where docker says none."""
+    """Map each long flag to its short name, type ("" for a boolean) and default ("" if Docker's help shows none)."""
     found: dict[str, dict[str, str]] = {}
     last = ""
     for line in text.partition("\nOptions:")[2].splitlines():

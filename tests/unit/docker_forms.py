@@ -1,8 +1,8 @@
-"""The answers of Docker's Engine API, version 1.51, field by field: what clients decode them into.
+"""The response schemas of Docker's Engine API, version 1.51: the types into which clients decode each field.
 
-`docker_forms.txt` has a line for each object. A field is `Name:form`, or `Name?:form` where docker leaves out what is
-empty. Forms: `s` text, `i` whole number, `b` boolean, `any`, `[form]` a list, `{form}` an object with keys of its own,
-and the names of other lines.
+`docker_forms.txt` has a line for each object. A field is `Name:form`, or `Name?:form` if Docker omits it when it is
+empty. The forms are `s` (string), `i` (integer), `b` (boolean), `any`, `[form]` (a list), `{form}` (a map with
+arbitrary keys), and the names of other objects.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _PLAIN: Mapping[str, type] = {"s": str, "i": int, "b": bool}
 
 
 def _read() -> dict[str, dict[str, tuple[str, bool]]]:
-    """Form and whether it is always there, by object and field."""
+    """Return each field's form and whether it is required, by object and field."""
     text = (Path(__file__).parent / "docker_forms.txt").read_text()
     found: dict[str, dict[str, tuple[str, bool]]] = {}
     for line in re.sub(r"\n +", " ", text).splitlines():
@@ -30,8 +30,8 @@ FORMS = _read()
 
 
 def problems(value: Any, form: str, where: str = "") -> Iterator[str]:
-    """What a client would stumble over."""
-    if form == "any" or value is None:  # Go writes null for what is not there, and takes it for anything
+    """Return the mismatches between a value and its schema that would break a client."""
+    if form == "any" or value is None:  # Go writes null for nil, and accepts null for any type
         return
     if form in _PLAIN:
         if type(value) is not _PLAIN[form]:

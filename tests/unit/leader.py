@@ -76,7 +76,7 @@ class Leader:
 async def leading(
     *reconcilers: Reconciler, objects: Sequence[Object] = (), publish=lambda revision: None
 ) -> AsyncGenerator[Leader]:
-    """A leader with a cluster record (heartbeats of 0.1 s, down after two) and `objects`."""
+    """Run a leader with `objects` and a cluster record (heartbeats every 0.1 s; a node is down after missing two)."""
     store, clock, ids = MemoryStore(), SystemClock(), SeededIds(3)
     controller = Controller(store, State(ids), reconcilers, clock, one_member=lambda: True, publish=publish)
     broker = LogBroker(ids)

@@ -1,4 +1,5 @@
-"""Runs one of the leader's background parts on a test manager. Ending one and starting another plays a new leader."""
+"""Runs one of the leader's background tasks on a test manager. Stopping it and starting another simulates a leader
+change."""
 
 from __future__ import annotations
 
@@ -29,7 +30,7 @@ def call(manager: CliManager, coroutine):
 
 
 def eventually(condition: Callable[[], object]):
-    """Wait for something that takes child processes, which start slowly on a busy machine."""
+    """Wait for a condition that depends on child processes, which start slowly on a busy machine."""
     deadline = time.monotonic() + 120
     while not (found := condition()):
         assert time.monotonic() < deadline, "what the test waits for did not happen"

@@ -22,7 +22,8 @@ from tests.unit.cli_manager import CliManager
 
 @dataclass
 class Rest:
-    """`await rest("GET", "/services")` is the answer's JSON; an error fails the test unless `status` expects it."""
+    """`await rest("GET", "/services")` returns the response's JSON. An error fails the test unless `status` expects
+    it."""
 
     manager: CliManager
     http: TestClient[Any, Any]
@@ -42,7 +43,8 @@ class Rest:
 async def rest_over(
     directory: Path, *objects: Object, live: bool = False, docker_swarm: bool = False
 ) -> AsyncGenerator[Rest]:
-    """The API of a manager that knows `objects`; `live` runs its reconcilers too. `docker_swarm` as in NodeConfig."""
+    """Serve the API of a manager that stores `objects`. With `live`, its reconcilers run too. `docker_swarm` is as in
+    NodeConfig."""
     with CliManager(directory, live=live, objects=objects) as manager:
         config = NodeConfig(
             node_id="n" * 25, cluster_id="c" * 25, run_dir=str(directory), docker_swarm=docker_swarm

@@ -45,7 +45,8 @@ ObjectT = TypeVar("ObjectT", bound=Object)
 
 
 class Rounds:
-    """Runs reconcilers over a state as the controller does: stage, ask, stage the answer, settle."""
+    """Runs reconcilers on a state as the controller does: it stages changes, stages the reconcilers' plans, and
+    commits."""
 
     def __init__(self, *reconcilers: Reconciler, now: float = NOW) -> None:
         self.state = State(SeededIds(1))
@@ -114,7 +115,7 @@ class Rounds:
         ]
 
     def rollback(self) -> None:
-        """The commit failed: everything staged is undone, and the reconcilers see the inverse changes."""
+        """Simulate a failed commit: all staged changes are undone, and the reconcilers see the inverse changes."""
         staged = self.state.staged()
         self.state.rollback()
         for _, _, before, after in reversed(staged):
@@ -145,18 +146,18 @@ class Rounds:
         self.settle()
 
     def get(self, obj: ObjectT) -> ObjectT:
-        """The object as it is now."""
+        """Return the object's current version."""
         found = self.view.get(type(obj), obj.id)
         assert found is not None
         return found
 
     def update(self, obj: ObjectT, change: Callable[[ObjectT], ObjectT]) -> ObjectT:
-        """One round that changes the object as it is now."""
+        """Run one round that changes the object's current version."""
         self.put(change(self.get(obj)))
         return self.get(obj)
 
     def set_state(self, *tasks: Task, state: TaskState, desired: TaskState | None = None) -> None:
-        """One round in which the tasks are reported in `state`."""
+        """Run one round in which the tasks are reported to be in `state`."""
         self.put(
             *(
                 replace(
@@ -172,7 +173,7 @@ class Rounds:
         return sorted(self.view.tasks_of_service(service.id), key=lambda task: (task.slot, task.id))
 
     def per_node(self, *services: Service) -> dict[str, int]:
-        """Placed tasks of the services (of all when none are named) by node id."""
+        """Count the placed tasks of the given services (default: all services) by node id."""
         counts: dict[str, int] = {}
         for task in self.view.tasks():
             if task.node_id and (not services or any(task.service_id == s.id for s in services)):
@@ -266,7 +267,7 @@ def tasks_of(
     node_id: str = "",
     ids: Iterable[str] = (),
 ) -> list[Task]:
-    """`count` tasks of the service, slot `first` and up, as the orchestrator makes them."""
+    """Return `count` tasks of the service, from slot `first` upwards, as the orchestrator creates them."""
     names = iter(ids)
     return [
         Task(

@@ -1,4 +1,5 @@
-"""A manager with all reconcilers, and agents that run every task as its environment says, for tests of releases."""
+"""A manager for tests of releases. It runs all reconcilers, and its simulated agents run, crash or hang each task
+according to the task's environment variables."""
 
 from __future__ import annotations
 
@@ -28,7 +29,7 @@ def pinned(digit: int) -> str:
 
 
 def service(version: int = 1, **more: object) -> dict[str, object]:
-    """A service. `CRASH` in its environment makes its tasks fail, and `HANG` keeps them from starting."""
+    """Return a service. `CRASH` in its environment makes its tasks fail, and `HANG` keeps them from starting."""
     return {"image": pinned(version), "deploy": QUICK, **more}
 
 
@@ -56,7 +57,7 @@ def _next_status(task: Task, now: float) -> TaskStatus | None:
 
 @contextmanager
 def agents(manager: CliManager) -> Iterator[list[Task]]:
-    """Play the agents of all nodes. Yields the tasks in the order in which they were started."""
+    """Simulate the agents of all nodes. Yields the tasks in the order in which they were started."""
     started: list[Task] = []
     stop = threading.Event()
 
@@ -81,7 +82,7 @@ def agents(manager: CliManager) -> Iterator[list[Task]]:
 
 @contextmanager
 def running(run_dir: Path, *objects) -> Iterator[CliManager]:
-    """A manager with played agents; `manager.started` has the tasks that they have started."""
+    """Run a manager with simulated agents. `manager.started` lists the tasks that they have started."""
     run_dir.mkdir(exist_ok=True)
     objects = objects or (Cluster(id="c" * 25), *NODES)
     with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
@@ -113,12 +114,12 @@ def history(manager: CliManager, stack: str = "shop"):
 
 
 def states(manager: CliManager) -> list[tuple[int, str]]:
-    manager("stack", "history", "shop")  # has the manager settle an outcome that is due
+    manager("stack", "history", "shop")  # makes the manager record an outcome that is due
     return [(each.number, each.state) for each in history(manager)]
 
 
 def settled(manager: CliManager, *expected: tuple[int, str]) -> None:
-    """Wait until the revisions have these states, without a client that asks for them."""
+    """Wait until the revisions have these states, without sending a request that would trigger the change."""
     manager.wait_for(
         lambda view: [(r.number, r.state) for r in view.revisions("shop")] == [*expected] or None
     )

@@ -13,7 +13,7 @@ WORKER = NodeConfig(node_id="n", cluster_id="c", managers=("127.0.0.1:2378",))
 GONE = "192.0.2.77"
 
 
-def test_what_is_here() -> None:
+def test_local_addresses_and_source_addresses_are_detected() -> None:
     assert address_change.is_here("127.0.0.1") and not address_change.is_here(GONE)
     assert address_change.towards(["nobody:2378", "127.0.0.1:2378"]) == "127.0.0.1"
     assert address_change.towards([]) == ""
@@ -44,7 +44,7 @@ def test_what_is_here() -> None:
     ],
     ids=["as before", "a manager", "another address", "known outside by one that it never had"],
 )
-def test_who_takes_another(
+def test_only_a_lost_address_is_replaced(
     changes: dict[str, str], found: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(address_change, "towards", lambda managers: "10.0.0.7")
@@ -54,7 +54,7 @@ def test_who_takes_another(
     assert address_change.other_addresses(replace(WORKER, **changes)) == found
 
 
-def test_a_machine_without_a_way_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_machine_without_a_route_keeps_its_address(monkeypatch: pytest.MonkeyPatch) -> None:
     for way in ("", "127.0.0.1"):
         monkeypatch.setattr(address_change, "towards", lambda managers, way=way: way)
         assert address_change.other_addresses(replace(WORKER, data_path_addr=GONE)) == {}
@@ -63,13 +63,13 @@ def test_a_machine_without_a_way_waits(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("others", "answering", "own", "moves"),
     [
-        (("10.0.0.2:2378",), False, {"10.0.0.7"}, False),  # a cable is out: the way leads over another link
+        (("10.0.0.2:2378",), False, {"10.0.0.7"}, False),  # a cable is unplugged: the route uses another link
         (("10.0.0.2:2378",), True, {"10.0.0.7", "172.16.0.1"}, True),
         ((), False, {"10.0.0.7"}, True),  # the only manager, a laptop on another network
         ((), False, {"10.0.0.7", "172.16.0.1"}, False),
     ],
 )
-def test_a_manager_takes_no_address_at_which_it_may_not_be_found(
+def test_a_manager_does_not_switch_to_an_address_that_its_peers_may_not_reach(
     others: tuple[str, ...], answering: bool, own: set[str], moves: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(address_change, "towards", lambda managers: "10.0.0.7")

@@ -38,7 +38,7 @@ from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_service, channe
 
 @dataclass
 class Manager:
-    """A dispatcher whose answers a test decides."""
+    """A dispatcher whose responses are set by the test."""
 
     sessions: int = 0
     takes_descriptions: bool = True
@@ -53,11 +53,11 @@ class Manager:
     empty: int = 0
     inputs: int = 0
     registering: Callable[[], None] = lambda: None
-    """What happens while a node registers."""
+    """Called while a node registers."""
     told: list[str] = field(default_factory=list[str])
-    """The issuers of nodes' certificates, as they said them."""
+    """The certificate issuers that nodes have reported."""
     goodbyes: list[str] = field(default_factory=list[str])
-    """What nodes said of their machines' shutting down."""
+    """The shutdown notices that nodes have sent."""
     changed: asyncio.Condition = field(default_factory=asyncio.Condition)
 
     async def note(self) -> None:
@@ -179,7 +179,8 @@ async def agent(
     answers: str = "",
     describe: Callable[[], NodeDescription] = NodeDescription,
 ) -> AsyncGenerator[Rig]:
-    """`own` is where this node's manager says that it is, `answers` the only place where one does, if not any."""
+    """Run an agent session. `own` is the address that this node's manager advertises. If `answers` is set, only that
+    address responds."""
     server = grpc.aio.server(options=SERVER_OPTIONS)
     server.add_insecure_port(f"unix:{path}/manager")
     add_service(server, "Dispatcher", manager, lambda context: Peer("worker", "w1", "c1"))
@@ -220,10 +221,10 @@ async def agent(
         await server.stop(None)
 
 
-async def test_it_ends_when_its_manager_does_at_the_same_moment(
+async def test_the_session_can_be_cancelled_while_its_manager_stops(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As at the machine's shutdown."""
+    """This happens when the machine shuts down."""
 
     errors = [Unavailable("the manager has ended")]
 
@@ -242,7 +243,7 @@ async def test_it_ends_when_its_manager_does_at_the_same_moment(
         assert rig.run.cancelled()
 
 
-async def test_it_registers_tells_all_it_holds_and_takes_its_assignments(
+async def test_the_agent_registers_reports_its_tasks_and_applies_its_assignments(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
@@ -252,17 +253,18 @@ async def test_it_registers_tells_all_it_holds_and_takes_its_assignments(
         assert rig.registered == ["m1"]
 
 
-async def test_after_a_lost_session_the_managers_that_it_told_of_come_before_the_lost_one(
+async def test_after_a_lost_session_the_other_managers_are_tried_first(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A machine that is dead takes seconds to say nothing, in which the next leader gives this node up."""
+    """Connecting to a dead machine takes seconds to time out, and the next leader would mark this node down
+    meanwhile."""
     monkeypatch.setattr(module, "LASTED", 0.0)
     async with agent(Manager(managers=("m1", "m2"), refuse=1), tmp_path, monkeypatch) as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert rig.registered == ["m1", "", "m2"]
 
 
-async def test_sessions_that_end_at_once_do_not_go_round_without_a_pause(
+async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "LASTED", 60.0)
@@ -271,7 +273,7 @@ async def test_sessions_that_end_at_once_do_not_go_round_without_a_pause(
         assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
 
 
-async def test_a_manager_whose_address_is_away_has_its_own_node(
+async def test_an_agent_reaches_its_own_manager_on_loopback_if_the_advertised_address_is_gone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(), tmp_path, monkeypatch, own="10.0.0.2:2378", answers="127.0.0.1:2378") as rig:
@@ -279,7 +281,7 @@ async def test_a_manager_whose_address_is_away_has_its_own_node(
         assert rig.registered[-1] == "127.0.0.1:2378"
 
 
-async def test_a_machine_that_shuts_down_says_so_and_leaves_for_good(
+async def test_a_machine_that_shuts_down_notifies_the_manager_and_does_not_reconnect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
@@ -293,10 +295,10 @@ async def test_a_machine_that_shuts_down_says_so_and_leaves_for_good(
         assert (rig.manager.sessions, rig.manager.goodbyes) == (2, ["going down", "left"])
 
 
-async def test_what_changes_while_a_node_registers_is_told_after_it(
+async def test_a_description_that_changes_during_registration_is_reported_afterwards(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A certificate that was renewed meanwhile, say: nobody would come back to it."""
+    """For example, the certificate is renewed meanwhile. No later event would report that change."""
     manager, issuer = Manager(), ["old"]
     async with agent(
         manager, tmp_path, monkeypatch, describe=lambda: NodeDescription(certificate_issuer=issuer[0])
@@ -327,7 +329,7 @@ async def test_a_changed_description_ends_the_session_only_with_an_older_manager
         assert manager.sessions == sessions
 
 
-def test_a_new_subnet_is_reported_unless_it_is_a_labs() -> None:
+def test_a_new_subnet_is_reported_unless_it_belongs_to_a_lab() -> None:
     lan = ("192.168.1.0/24",)
     assert subnets_differ(lan, (*lan, "10.8.0.0/24"))
     assert subnets_differ((*lan, "fd00::/64"), lan)
@@ -344,7 +346,7 @@ async def test_a_gap_in_the_assignments_begins_a_new_session(
         assert all(a.complete for a in applied), "what came after the gap was not applied"
 
 
-async def test_tables_are_acknowledged_when_asked_for_and_in_place(
+async def test_tables_are_acknowledged_on_request_once_they_are_applied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     told = (
@@ -359,7 +361,7 @@ async def test_tables_are_acknowledged_when_asked_for_and_in_place(
         assert rig.manager.applied == [1, 4]
 
 
-async def test_a_report_is_sent_until_a_manager_has_it(
+async def test_a_status_report_is_resent_until_a_manager_receives_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(refuse=2), tmp_path, monkeypatch) as rig:
@@ -368,7 +370,7 @@ async def test_a_report_is_sent_until_a_manager_has_it(
         assert rig.manager.sessions == 3
 
 
-async def test_a_session_that_ends_before_it_begins_is_tried_again(
+async def test_a_session_that_fails_during_registration_is_retried(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(empty=2), tmp_path, monkeypatch) as rig:
@@ -376,7 +378,7 @@ async def test_a_session_that_ends_before_it_begins_is_tried_again(
         assert not rig.run.done()
 
 
-async def test_a_demand_that_fails_is_its_askers_alone(
+async def test_a_failed_stream_request_does_not_end_the_session(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
@@ -392,7 +394,7 @@ async def test_a_demand_that_fails_is_its_askers_alone(
         assert manager.sessions == 1
 
 
-async def test_input_that_nobody_reads_does_not_hold_an_answer_open(
+async def test_unread_input_does_not_keep_a_response_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with agent(Manager(inputs=500), tmp_path, monkeypatch) as rig:
@@ -417,7 +419,7 @@ async def test_inputs_are_bounded_ordered_and_closed_from_either_end() -> None:
     assert [message async for message in inputs] == messages[1:]
 
 
-async def test_a_close_lets_a_writer_go() -> None:
+async def test_closing_the_inputs_unblocks_a_waiting_writer() -> None:
     inputs = Inputs(size=1)
     await inputs.put(AnswerInput())
     waiting = asyncio.ensure_future(inputs.put(AnswerInput()))
@@ -445,7 +447,9 @@ async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> 
             await outbox.batch()
 
 
-async def test_what_nobody_acts_on_travels_with_what_somebody_does(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(module, "PASSING_BATCH", 3600.0)
     outbox = Outbox()
     outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.PREPARING)))

@@ -1,4 +1,4 @@
-"""The allocator's scenarios: subnets, virtual IPs, ports and addresses, and what waits for them."""
+"""The allocator: subnets, virtual IPs, ports and addresses, and tasks that wait for them."""
 
 from __future__ import annotations
 
@@ -84,14 +84,14 @@ def test_networks_get_subnets_gateways_and_identifiers_in_order() -> None:
     ("pool", "subnet"),
     [("10.0.0.0/8", "10.0.0.0/16"), ("10.0.0.0/16", "10.0.0.0/19"), ("10.0.0.0/23", "10.0.0.0/24")],
 )
-def test_networks_that_all_services_share_are_wide(pool: str, subnet: str) -> None:
+def test_networks_that_all_services_share_get_large_subnets(pool: str, subnet: str) -> None:
     spec = ClusterSpec(default_address_pool=(pool,), subnet_size=24)
     for shared in (INGRESS, network("bridge")):
         rounds = start(shared, cluster=spec)
         assert [n.pools[0].subnet for n in rounds.view.networks()] == [subnet]
 
 
-def test_pools_and_size_of_the_cluster() -> None:
+def test_subnets_come_from_the_clusters_address_pools() -> None:
     spec = ClusterSpec(default_address_pool=("172.20.0.0/23", "172.30.0.0/24"), subnet_size=24)
     rounds = start(*(network(f"n{i}", created=i) for i in range(4)), cluster=spec)
     subnets = [n.pools[0].subnet if n.pools else "" for n in rounds.view.networks()]
@@ -100,7 +100,7 @@ def test_pools_and_size_of_the_cluster() -> None:
     assert rounds.get(network("n3")).pools[0].subnet == "172.20.1.0/24"
 
 
-def test_excluded_and_asked_for_subnets_are_avoided() -> None:
+def test_excluded_and_requested_subnets_are_avoided() -> None:
     asked = network("asked", created=5, ipam=(IpamPool(subnet="10.0.1.0/25"),))
     rounds = start(network("a", created=1), network("b", created=2), asked, exclude=("10.0.0.0/25",))
     assert rounds.get(network("a")).pools[0].subnet == "10.0.2.0/24"
@@ -113,7 +113,7 @@ def test_excluded_and_asked_for_subnets_are_avoided() -> None:
     [(("10.0.0.0/25", "172.16.0.0/12"), "10.0.1.0/24"), (("10.0.0.0/8",), "10.0.0.0/24")],
     ids=["kept clear of", "there is nothing else"],
 )
-def test_what_any_node_is_connected_to_is_avoided(routes: tuple[str, ...], expected: str) -> None:
+def test_subnets_that_a_node_is_connected_to_are_avoided(routes: tuple[str, ...], expected: str) -> None:
     rounds = Rounds(Allocator())
     worker = node("w")
     worker = replace(worker, description=replace(worker.description, subnets=routes))
@@ -123,7 +123,7 @@ def test_what_any_node_is_connected_to_is_avoided(routes: tuple[str, ...], expec
     assert found is not None and [pool.subnet for pool in found.pools] == [expected]
 
 
-def test_a_freed_subnet_and_identifier_come_last() -> None:
+def test_a_freed_subnet_and_identifier_are_reused_last() -> None:
     rounds = start(network("a", created=1), network("b", created=2))
     rounds.delete(rounds.get(network("b")))
     rounds.put(network("c"))
@@ -131,7 +131,7 @@ def test_a_freed_subnet_and_identifier_come_last() -> None:
     assert rounds.get(network("c")).vni == 4098
 
 
-def test_the_older_of_two_that_ask_for_the_same_gets_it_and_the_other_says_why() -> None:
+def test_the_older_network_wins_a_subnet_conflict_and_the_newer_reports_it() -> None:
     first = network("first", created=1, ipam=(IpamPool(subnet="10.9.0.0/24"),))
     second = network("second", created=2, ipam=(IpamPool(subnet="10.9.0.0/16"),))
     rounds = start(second, first)
@@ -148,7 +148,7 @@ def test_the_older_of_two_that_ask_for_the_same_gets_it_and_the_other_says_why()
     assert addresses(rounds, web, "second") == ["10.9.0.3/16"]
 
 
-def test_given_gateways_and_internal_networks() -> None:
+def test_explicit_gateways_and_internal_networks() -> None:
     rounds = start(
         network("given", ipam=(IpamPool(subnet="10.9.0.0/24", gateway="10.9.0.254"),)),
         network("inside", created=2, internal=True),
@@ -162,7 +162,7 @@ def test_given_gateways_and_internal_networks() -> None:
     assert "10.9.0.254/24" not in found
 
 
-def test_ipv6_subnets_are_the_clusters_own() -> None:
+def test_ipv6_subnets_are_unique_to_the_cluster() -> None:
     rounds = start(
         network("net", enable_ipv6=True), network("six", created=2, enable_ipv4=False, enable_ipv6=True)
     )
@@ -180,7 +180,7 @@ def test_ipv6_subnets_are_the_clusters_own() -> None:
     assert all(len(vip.split("/")) == 2 for vip in vips(rounds, web).values())
 
 
-def test_host_networks_get_nothing() -> None:
+def test_host_networks_get_no_subnet_or_addresses() -> None:
     host = network("host", driver=Driver(name="host"))
     rounds = start(host)
     assert (rounds.get(host).pools, rounds.get(host).vni) == ((), 0)
@@ -191,7 +191,7 @@ def test_host_networks_get_nothing() -> None:
 
 
 @pytest.mark.parametrize("holder", ["service", "task", "neither"])
-def test_a_network_goes_when_nobody_uses_it(holder: str) -> None:
+def test_a_removed_network_is_deleted_once_it_is_unused(holder: str) -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 1))
@@ -229,7 +229,7 @@ def test_new_tasks_get_addresses_and_become_pending() -> None:
     assert vips(rounds, web) == {"net": "10.0.0.2/24"}
 
 
-def test_a_task_waits_for_its_service_to_be_there() -> None:
+def test_a_task_is_not_allocated_until_its_service_exists() -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"])
     rounds.put(*new(web, 1))
@@ -238,7 +238,7 @@ def test_a_task_waits_for_its_service_to_be_there() -> None:
     assert [t.status.state for t in rounds.tasks(web)] == [TaskState.PENDING]
 
 
-def test_a_missing_network_is_named_and_awaited() -> None:
+def test_a_missing_network_is_reported_and_waited_for() -> None:
     rounds = start()
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 1))
@@ -249,7 +249,7 @@ def test_a_missing_network_is_named_and_awaited() -> None:
     assert vips(rounds, web) == {"net": "10.0.0.2/24"}
 
 
-def test_networks_by_name() -> None:
+def test_networks_can_be_referenced_by_name() -> None:
     rounds = start(replace(network("backend"), id="abc123"))
     web = service("web", networks=["backend"])
     rounds.put(web, *new(web, 1))
@@ -257,7 +257,7 @@ def test_networks_by_name() -> None:
 
 
 @pytest.mark.parametrize("mode", ["host", "none"])
-def test_tasks_without_networks_of_their_own(mode: str) -> None:
+def test_tasks_without_networks_become_pending(mode: str) -> None:
     rounds = start(INGRESS, network("net"))
     web = service("web", networks=["net"], container=ContainerSpec(network_mode=mode))
     rounds.put(web, *new(web, 1))
@@ -265,7 +265,7 @@ def test_tasks_without_networks_of_their_own(mode: str) -> None:
     assert (task.networks, task.status.state) == ((), TaskState.PENDING)
 
 
-def test_a_full_network_is_said_and_goes_on_when_an_address_is_free() -> None:
+def test_a_full_network_is_reported_and_allocation_resumes_when_an_address_is_freed() -> None:
     rounds = start(network("net", ipam=(IpamPool(subnet="10.9.0.0/29"),)))
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 5))
@@ -284,7 +284,7 @@ def test_a_full_network_is_said_and_goes_on_when_an_address_is_free() -> None:
     assert last.networks[0].addresses == first.networks[0].addresses
 
 
-def test_a_virtual_ip_that_cannot_be_had_is_waited_for() -> None:
+def test_a_service_waits_for_a_virtual_ip_on_a_full_network() -> None:
     rounds = start(network("net", ipam=(IpamPool(subnet="10.9.0.0/29"),)))
     web, late = service("web", networks=["net"]), service("late", networks=["net"], created=2)
     rounds.put(web, *new(web, 4))
@@ -295,7 +295,7 @@ def test_a_virtual_ip_that_cannot_be_had_is_waited_for() -> None:
     assert vips(rounds, late)["net"] in {"10.9.0.3/29", "10.9.0.4/29"}
 
 
-def test_freed_addresses_are_not_given_again_at_once() -> None:
+def test_freed_addresses_are_not_reused_immediately() -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 3))
@@ -304,7 +304,7 @@ def test_freed_addresses_are_not_given_again_at_once() -> None:
     assert addresses(rounds, web) == ["10.0.0.6/24", "10.0.0.7/24"]
 
 
-def test_a_new_leader_goes_on_behind_the_highest() -> None:
+def test_a_new_leader_continues_after_the_highest_allocated_address() -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 3))
@@ -315,7 +315,7 @@ def test_a_new_leader_goes_on_behind_the_highest() -> None:
     assert addresses(fresh, web) == ["10.0.0.4/24", "10.0.0.5/24", "10.0.0.6/24"]
 
 
-def test_addresses_that_were_asked_for() -> None:
+def test_requested_addresses_are_allocated() -> None:
     rounds = start(network("net"))
     db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=("10.0.0.77",))])
     rounds.put(db, *new(db, 2))
@@ -335,7 +335,7 @@ def test_addresses_that_were_asked_for() -> None:
         ("10.0.0.2", "address 10.0.0.2 of network net is in use by service db"),
     ],
 )
-def test_addresses_that_cannot_be_had(asked: str, expected: str) -> None:
+def test_an_unavailable_requested_address_is_reported(asked: str, expected: str) -> None:
     rounds = start(network("net"))
     db = service("db", networks=[NetworkAttachmentSpec(target="net", addresses=(asked,))])
     rounds.put(db, *new(db, 1))
@@ -351,7 +351,7 @@ def test_ranges_and_reserved_addresses() -> None:
     assert len(reasons(rounds, web)) == 1
 
 
-def test_a_mac_address_that_was_asked_for() -> None:
+def test_a_requested_mac_address_is_used() -> None:
     rounds = start(network("net"))
     wish = NetworkAttachmentSpec(target="net", mac_address="02:00:00:00:00:07")
     db = service("db", networks=[wish])
@@ -367,7 +367,7 @@ def test_a_task_that_was_never_placed_gives_its_address_back() -> None:
     assert reasons(rounds, web) == []
 
 
-def test_tasks_that_are_not_wanted_get_nothing() -> None:
+def test_tasks_that_should_not_run_get_no_addresses() -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"])
     rounds.put(web, *new(web, 1, desired_state=TaskState.SHUTDOWN))
@@ -388,7 +388,7 @@ def test_published_ports_are_copied_to_the_tasks_and_put_them_on_the_ingress_net
     assert [p.published_port for p in task.endpoint.ports] == [80, 30000]
 
 
-def test_without_an_ingress_network_the_way_out_is_said() -> None:
+def test_a_missing_ingress_network_is_reported_with_its_fix() -> None:
     rounds = start(network("net"))
     web = service("web", networks=["net"], ports=[HTTP])
     rounds.put(web, *new(web, 1))
@@ -409,7 +409,7 @@ def test_dnsrr_has_no_virtual_ips() -> None:
     assert vips(rounds, web) == {}
 
 
-def test_nobody_answers_at_a_virtual_ip_on_the_machines_own_network() -> None:
+def test_a_lan_network_has_no_virtual_ips() -> None:
     driver = Driver(name="macvlan", options={"parent": "eth0"})
     pool = IpamPool(subnet="192.168.7.0/24", ip_range="192.168.7.128/28")
     rounds = start(network("net", driver=driver, ipam=(pool,)))
@@ -418,7 +418,7 @@ def test_nobody_answers_at_a_virtual_ip_on_the_machines_own_network() -> None:
     assert (vips(rounds, web), addresses(rounds, web)) == ({}, ["192.168.7.128/24"])
 
 
-def test_networks_that_come_and_go_change_only_their_own_virtual_ip() -> None:
+def test_adding_or_removing_a_network_changes_only_its_own_virtual_ip() -> None:
     rounds = start(network("net", created=1), network("two", created=2))
     web = service("web", networks=["net"])
     rounds.put(web)
@@ -435,7 +435,7 @@ def test_networks_that_come_and_go_change_only_their_own_virtual_ip() -> None:
     assert vips(rounds, web) == {"two": "10.0.1.2/24"}
 
 
-def test_a_published_port_is_one_services() -> None:
+def test_a_published_port_belongs_to_one_service() -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[HTTP]), service("second", ports=[HTTP], created=2)
     rounds.put(second, first, *new(second, 2), *new(first, 1))
@@ -456,7 +456,7 @@ def test_a_published_port_is_one_services() -> None:
         (replace(HTTP, host_ip="10.0.0.1"), HTTP, True),
     ],
 )
-def test_which_ports_clash(one: PortConfig, other: PortConfig, clash: bool) -> None:
+def test_conflicts_between_published_ports(one: PortConfig, other: PortConfig, clash: bool) -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[one]), service("second", ports=[other], created=2)
     rounds.put(first, *new(first, 1))
@@ -464,7 +464,7 @@ def test_which_ports_clash(one: PortConfig, other: PortConfig, clash: bool) -> N
     assert bool(reasons(rounds, second)) == clash
 
 
-def test_a_service_that_publishes_a_port_twice_says_so() -> None:
+def test_a_port_that_a_service_publishes_twice_is_reported() -> None:
     rounds = start(INGRESS)
     web = service("web", ports=[HTTP, replace(HTTP, target_port=9000)])
     rounds.put(web, *new(web, 1))
@@ -488,7 +488,7 @@ def test_a_port_moves_from_one_service_to_another_in_one_round() -> None:
     assert (ports(rounds, first), ports(rounds, second)) == ([80], [81])
 
 
-def test_who_waits_for_a_port_gets_it_when_it_is_dropped() -> None:
+def test_a_waiting_service_gets_a_port_when_it_is_released() -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[HTTP]), service("second", ports=[HTTP], created=2)
     rounds.put(first, second, *new(second, 1))
@@ -498,7 +498,7 @@ def test_who_waits_for_a_port_gets_it_when_it_is_dropped() -> None:
     assert (ports(rounds, first), ports(rounds, second)) == ([], [80])
 
 
-def test_a_service_that_is_being_removed_gives_its_ports_at_once() -> None:
+def test_a_service_that_is_being_removed_releases_its_ports_immediately() -> None:
     rounds = start(INGRESS, network("net"))
     first, second = (
         service("first", ports=[HTTP], networks=["net"]),
@@ -512,7 +512,7 @@ def test_a_service_that_is_being_removed_gives_its_ports_at_once() -> None:
     assert reasons(rounds, second) == []
 
 
-def test_automatic_ports_stay_and_are_not_given_twice() -> None:
+def test_automatic_ports_are_stable_and_unique() -> None:
     rounds = start(INGRESS)
     auto = PortConfig(target_port=9000)
     first, second = service("first", ports=[auto]), service("second", ports=[auto, auto], created=2)
@@ -570,7 +570,7 @@ def test_one_port_of_several_is_dropped_and_taken_over() -> None:
     assert reasons(rounds, second) == []
 
 
-def test_a_service_that_waits_without_new_tasks_is_not_forgotten() -> None:
+def test_a_waiting_service_without_new_tasks_gets_its_port_later() -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[HTTP]), service("second", created=2)
     rounds.put(first, second, *new(second, 1))
@@ -580,7 +580,7 @@ def test_a_service_that_waits_without_new_tasks_is_not_forgotten() -> None:
     assert ports(rounds, second) == [80]
 
 
-def test_what_was_held_for_a_task_that_got_only_part_is_let_go() -> None:
+def test_a_partly_allocated_task_releases_its_addresses() -> None:
     rounds = start(
         network("net", created=1), network("tight", created=2, ipam=(IpamPool(subnet="10.9.0.0/29"),))
     )
@@ -595,7 +595,7 @@ def test_what_was_held_for_a_task_that_got_only_part_is_let_go() -> None:
     assert reasons(rounds, filler) == []
 
 
-def test_an_address_that_changed_hands_is_the_new_owners_in_whatever_order_that_is_seen() -> None:
+def test_a_reassigned_address_has_its_new_owner_in_any_order_of_changes() -> None:
     rounds = Rounds()
     web = service("web", networks=["net"])
     there = NetworkAttachment(network_id="net", addresses=("10.0.0.9/24",))
@@ -613,7 +613,7 @@ def test_an_address_that_changed_hands_is_the_new_owners_in_whatever_order_that_
         assert ledger.owner("net", to_int("10.0.0.9")) == ("task", new_.id)
 
 
-def test_the_check_of_ports_sees_the_whole_request() -> None:
+def test_the_port_check_covers_the_whole_request() -> None:
     rounds = start(INGRESS)
     first, second = service("first", ports=[HTTP]), service("second", created=2)
     automatic = service("auto", ports=[PortConfig(target_port=1)], created=3)
@@ -635,7 +635,7 @@ def test_the_check_of_ports_sees_the_whole_request() -> None:
     check_ports(rounds.view, wants)
 
 
-def test_a_container_made_by_hand_follows_its_networks_while_it_runs() -> None:
+def test_a_running_standalone_container_can_join_and_leave_networks() -> None:
     rounds = start(network("one", created=1), network("two", created=2))
     owner = service("own", networks=("one",))
     owner = replace(owner, spec=replace(owner.spec, standalone="keep"))
@@ -651,7 +651,7 @@ def test_a_container_made_by_hand_follows_its_networks_while_it_runs() -> None:
     assert [each.network_id for each in rounds.tasks(owner)[0].networks] == ["two"]
 
 
-def test_a_hardware_address_is_the_first_replicas_alone() -> None:
+def test_only_the_first_replica_gets_the_requested_mac_address() -> None:
     rounds = start(network("net"))
     web = service("web", networks=[NetworkAttachmentSpec(target="net", mac_address="02-00-00-00-00-0A")])
     web = replace(web, spec=replace(web.spec, mode=replace(web.spec.mode, replicas=2)))

@@ -64,12 +64,12 @@ def cluster() -> Rounds:
 
 
 @pytest.mark.parametrize("wanted", GOOD)
-def test_accepts(wanted: NetworkSpec) -> None:
+def test_valid_networks_are_accepted(wanted: NetworkSpec) -> None:
     check_network(cluster().view, wanted, exclude=("192.168.0.0/16",))
 
 
 @pytest.mark.parametrize(("wanted", "error", "text"), BAD, ids=[text for _, _, text in BAD])
-def test_refuses(wanted: NetworkSpec, error: type[PyswarmError], text: str) -> None:
+def test_invalid_networks_are_refused(wanted: NetworkSpec, error: type[PyswarmError], text: str) -> None:
     with pytest.raises(error) as caught:
         check_network(cluster().view, wanted, exclude=("192.168.0.0/16",))
     assert any(part in str(caught.value) for part in text.split("|"))

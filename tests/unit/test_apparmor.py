@@ -1,4 +1,4 @@
-"""Choosing the containers' AppArmor profile, from the responses of different systems."""
+"""Choosing the containers' AppArmor profile on systems with different AppArmor setups."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ DEBIAN_12 = HostSupport(
     [
         ({}, True),
         ({"enabled": "N\n"}, False),  # apparmor=0 on the kernel's command line
-        ({"enabled": ""}, False),  # Fedora: built without
+        ({"enabled": ""}, False),  # Fedora: the kernel is built without AppArmor
         ({"parser": None}, False),  # the kernel has it, the tools are not installed
         ({"contained": True}, False),  # systemd-nspawn, LXC
     ],
 )
-def test_where_it_applies(changes: dict[str, Any], applies: bool) -> None:
+def test_apparmor_is_used_only_where_the_system_supports_it(changes: dict[str, Any], applies: bool) -> None:
     assert apparmor.applies(replace(DEBIAN_12, **changes)) == applies
 
 

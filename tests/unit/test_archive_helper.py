@@ -29,18 +29,18 @@ from pyswarm.errors import Invalid, NotFound
         (stat.S_IFCHR | 0o600, 1 << 26 | 1 << 21 | 0o600),
     ],
 )
-def test_modes_are_go_s(mode: int, found: int) -> None:
+def test_file_modes_use_gos_bit_layout(mode: int, found: int) -> None:
     assert archive_helper.go_mode(mode) == found
 
 
 @pytest.mark.parametrize(
     ("path", "name"), [("/etc/hosts", "hosts"), ("/etc/", "etc"), ("/etc/.", "."), ("/", "/")]
 )
-def test_what_an_archive_calls_it(path: str, name: str) -> None:
+def test_the_base_name_of_a_path_in_an_archive(path: str, name: str) -> None:
     assert archive_helper.base_name(path) == name
 
 
-def test_a_directory_out_and_in_again(tmp_path: Path) -> None:
+def test_a_directory_survives_archiving_and_extraction(tmp_path: Path) -> None:
     source, target = tmp_path / "source", tmp_path / "target"
     (source / "sub").mkdir(parents=True)
     target.mkdir()
@@ -56,7 +56,7 @@ def test_a_directory_out_and_in_again(tmp_path: Path) -> None:
     )
 
 
-def test_files_go_nowhere_but_below_the_directory(tmp_path: Path) -> None:
+def test_extraction_stays_inside_the_target_directory(tmp_path: Path) -> None:
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:
         tar.addfile(tarfile.TarInfo("../out"))
@@ -71,7 +71,7 @@ def test_files_go_nowhere_but_below_the_directory(tmp_path: Path) -> None:
         archive_helper.write(__file__, archive, keep=True)
 
 
-def test_this_process_is_among_the_processes() -> None:
+def test_the_process_list_includes_this_process() -> None:
     rows = {row[1]: row for row in archive_helper.processes()}
     mine = rows[str(os.getpid())]
     assert mine[0] == str(os.getuid()) and mine[2] == str(os.getppid()) and "python" in mine[7]
@@ -96,7 +96,7 @@ def _empty_file(name: str) -> io.BytesIO:
 
 
 @pytest.mark.parametrize("link", [os.link, os.symlink])
-def test_a_file_takes_the_place_of_a_link_and_leaves_what_that_means(tmp_path: Path, link) -> None:
+def test_a_file_replaces_a_symlink_and_leaves_its_target_unchanged(tmp_path: Path, link) -> None:
     (tmp_path / "busybox").write_text("all programs")
     link(tmp_path / "busybox", tmp_path / "ls")
     archive_helper.write(str(tmp_path), _empty_file("ls"), keep=True)
@@ -104,7 +104,7 @@ def test_a_file_takes_the_place_of_a_link_and_leaves_what_that_means(tmp_path: P
 
 
 @pytest.mark.parametrize("name", ["../out", "up/out"])
-def test_nothing_outside_of_the_directory_makes_way(tmp_path: Path, name: str) -> None:
+def test_nothing_outside_the_target_directory_is_replaced(tmp_path: Path, name: str) -> None:
     (tmp_path / "out").write_text("stays")
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "up").symlink_to(tmp_path)
@@ -114,7 +114,7 @@ def test_nothing_outside_of_the_directory_makes_way(tmp_path: Path, name: str) -
 
 
 @pytest.mark.parametrize("kind", [tarfile.REGTYPE, tarfile.DIRTYPE])
-def test_a_file_and_a_directory_change_places_only_when_that_is_allowed(tmp_path: Path, kind: bytes) -> None:
+def test_a_file_replaces_a_directory_or_the_reverse_only_if_allowed(tmp_path: Path, kind: bytes) -> None:
     old, member = tmp_path / "a", tarfile.TarInfo("a")
     member.type = kind
     (old.touch if member.isdir() else old.mkdir)()
@@ -125,7 +125,7 @@ def test_a_file_and_a_directory_change_places_only_when_that_is_allowed(tmp_path
 
 
 @pytest.mark.parametrize("name", [".", "..", "sub/.."])
-def test_no_file_takes_the_place_of_the_directory_that_it_goes_to(tmp_path: Path, name: str) -> None:
+def test_a_file_cannot_replace_the_target_directory(tmp_path: Path, name: str) -> None:
     (tmp_path / "in" / "sub").mkdir(parents=True)
     with pytest.raises((OSError, tarfile.TarError)):
         archive_helper.write(str(tmp_path / "in"), _empty_file(name), keep=True, any_kind=True)
@@ -143,19 +143,19 @@ def _archive(mode: str, sizes: list[int]) -> bytes:
 
 
 @pytest.mark.parametrize("mode", ["w", "w:gz", "w:bz2", "w:xz"])
-def test_files_of_any_length_come_whole(tmp_path: Path, mode: str) -> None:
+def test_files_of_any_size_are_extracted_completely(tmp_path: Path, mode: str) -> None:
     sizes = [0, 1, 511, 512, 513, 300_000]
     archive_helper.write(str(tmp_path), io.BytesIO(_archive(mode, sizes)), keep=True)
     found = {int(each.name.partition("-")[0]): each.read_bytes() for each in tmp_path.iterdir()}
     assert found == {size: random.Random(size).randbytes(size) for size in sizes}
 
 
-def test_an_archive_that_breaks_off_is_an_error(tmp_path: Path) -> None:
+def test_a_truncated_archive_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(tarfile.ReadError):
         archive_helper.write(str(tmp_path), io.BytesIO(_archive("w", [300_000])[:200_000]), keep=True)
 
 
-async def test_a_running_container_s_links_lead_nowhere_but_into_it(tmp_path: Path) -> None:
+async def test_symlinks_of_a_running_container_resolve_inside_it(tmp_path: Path) -> None:
     root = tmp_path / "root"
     (root / "etc").mkdir(parents=True)
     (root / "etc" / "own").write_text("12345")

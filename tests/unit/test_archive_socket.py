@@ -29,7 +29,8 @@ Agent = Callable[[Path], Awaitable[None]]
 async def served(
     directory: Path, agent: Agent, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncGenerator[TestClient[Any, Any]]:
-    """GET and PUT of a file that the agent has; 404 where it did not come, 400 for what it found wrong."""
+    """Serve GET and PUT for a file on the agent. The status is 404 if the agent did not connect, and 400 if it reported
+    an error."""
 
     async def ask(client: object, asked: Any) -> dict[str, Any]:
         del client
@@ -63,7 +64,7 @@ async def served(
 
 
 def taken(path: Path) -> bytes:
-    """What the agent's program reads there."""
+    """Return the data that the agent's archive helper reads from the socket."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(path))
         with handed_over(connection) as source:
@@ -74,7 +75,9 @@ def _missing() -> web.Response:
     return web.Response(status=404)
 
 
-async def test_what_the_agent_writes_is_the_answer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_response_body_is_what_the_agent_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def agent(path: Path) -> None:
         _, writer = await asyncio.open_unix_connection(path)
         writer.write(MUCH)
@@ -97,7 +100,9 @@ async def test_the_agent_reads_what_was_sent(tmp_path: Path, monkeypatch: pytest
     assert got == MUCH
 
 
-async def test_an_agent_that_gives_up_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_agents_error_is_returned_to_the_client(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def agent(path: Path) -> None:
         _, writer = await asyncio.open_unix_connection(path)
         writer.close()
@@ -109,7 +114,7 @@ async def test_an_agent_that_gives_up_says_why(tmp_path: Path, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("error", [None, NotFound("no such file")])
-async def test_an_agent_that_does_not_come_is_asked_for_messages(
+async def test_the_transfer_falls_back_to_messages_if_the_agent_does_not_connect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception | None
 ) -> None:
     async def agent(path: Path) -> None:
@@ -127,7 +132,7 @@ HEAD = b"PUT /?path=%2Fa HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r
 
 @asynccontextmanager
 async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[SimpleNamespace]:
-    """A connection to a server whose handler has the agent's program read the body, into `got`, once `go` is set."""
+    """Connect to a server whose handler, once `go` is set, lets the archive helper read the request body into `got`."""
     go, lent, got = asyncio.Event(), asyncio.Event(), []
     real = raw_body.lent
 
@@ -180,10 +185,10 @@ def in_chunks(data: bytes, size: int) -> bytes:
 
 @pytest.mark.parametrize("size", [100, 32768, 10**6])
 @pytest.mark.parametrize("cut", [0, 1, 9, 110, 111, 70_000, -3])
-async def test_the_program_reads_on_wherever_the_server_has_stopped(tmp_path, monkeypatch, size, cut):
+async def test_the_helper_continues_reading_where_the_server_stopped(tmp_path, monkeypatch, size, cut):
     body = in_chunks(MUCH, size)
     async with uploading(tmp_path, monkeypatch) as it:
-        it.writer.write(b"HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")  # as docker cp begins
+        it.writer.write(b"HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")  # docker cp starts with a HEAD request
         await it.reader.readuntil(b"\r\n\r\n")
         it.writer.write(HEAD + body[:cut])
         it.go.set()
@@ -194,7 +199,7 @@ async def test_the_program_reads_on_wherever_the_server_has_stopped(tmp_path, mo
     assert it.got == [MUCH]
 
 
-async def test_a_body_that_has_come_whole_leaves_the_connection_as_it_is(tmp_path, monkeypatch):
+async def test_a_fully_buffered_body_keeps_the_connection_open(tmp_path, monkeypatch):
     async with uploading(tmp_path, monkeypatch) as it:
         it.go.set()
         for _ in range(2):
@@ -206,7 +211,7 @@ async def test_a_body_that_has_come_whole_leaves_the_connection_as_it_is(tmp_pat
 @pytest.mark.parametrize(
     ("rest", "said"), [(b"5\r\nab", b"has disconnected"), (b"-5\r\n", b"is not valid chunked encoding")]
 )
-async def test_a_body_that_breaks_off_is_an_error(tmp_path, monkeypatch, rest, said):
+async def test_a_truncated_body_is_an_error(tmp_path, monkeypatch, rest, said):
     async with uploading(tmp_path, monkeypatch) as it:
         it.writer.write(HEAD + b"2\r\nab\r\n")
         it.go.set()

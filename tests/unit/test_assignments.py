@@ -55,13 +55,13 @@ NEEDY = ContainerSpec(
 
 
 class Cell:
-    """A cluster of three nodes with a tracker behind it."""
+    """A three-node cluster with a tracker of its assignments."""
 
     def __init__(self, *, nodes: str = "abc", spec: ClusterSpec | None = None) -> None:
         self.rounds = Rounds(Allocator(), Scheduler())
         self.tracker = Tracker()
         self.tables: dict[str, Tables] = {}
-        """What each connected node holds."""
+        """The tables that each connected node holds."""
         self.rounds.put(
             Cluster(id="c", spec=spec or ClusterSpec()),
             *(node(id, data_path_addr=f"192.0.2.{n}", labels={"edge": id}) for n, id in enumerate(nodes, 1)),
@@ -109,7 +109,7 @@ def member(told: Assignments, net: str, task: Task) -> Member:
 # ------------------------------------------------------------------------------------------ complete sets
 
 
-def test_a_node_is_told_its_own_tasks_and_only_what_they_need() -> None:
+def test_a_node_gets_only_its_own_tasks_and_their_dependencies() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
     told = cell.told("a")
@@ -123,14 +123,14 @@ def test_a_node_is_told_its_own_tasks_and_only_what_they_need() -> None:
 
 
 @pytest.mark.parametrize("state", [TaskState.NEW, TaskState.PENDING])
-def test_tasks_below_assigned_are_the_managers_own(state: TaskState) -> None:
+def test_tasks_are_not_sent_before_they_are_assigned(state: TaskState) -> None:
     rounds = Rounds()
     owner = service("app")
     rounds.put(node("a"), owner, *tasks_of(owner, 1, state=state, node_id="a"))
     assert assignments_for(rounds.view, "a").tasks == ()
 
 
-def test_an_ended_task_stays_until_its_record_goes_but_its_needs_do_not() -> None:
+def test_a_finished_task_stays_assigned_but_its_dependencies_are_removed() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
     cell.rounds.set_state(task, state=TaskState.FAILED, desired=TaskState.SHUTDOWN)
@@ -139,7 +139,7 @@ def test_an_ended_task_stays_until_its_record_goes_but_its_needs_do_not() -> Non
     assert (told.secrets, told.configs, told.volumes, told.networks) == ((), (), (), ())
 
 
-def test_members_of_a_network_are_those_of_all_nodes() -> None:
+def test_a_network_table_lists_the_members_on_all_nodes() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
     [far] = cell.deploy(service("db", networks=["net", "other"], created=2), 1, "b")
@@ -170,7 +170,7 @@ def test_members_of_a_network_are_those_of_all_nodes() -> None:
         ("{{.Nonsense}}", ()),
     ],
 )
-def test_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> None:
+def test_the_dns_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> None:
     cell = Cell()
     wish = NetworkAttachmentSpec(target="net", aliases=("api",))
     container = ContainerSpec(image="app", hostname=hostname)
@@ -179,7 +179,7 @@ def test_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> None:
     assert member(cell.told("a"), "net", task).names == expected
 
 
-def test_a_task_without_a_service_has_its_aliases_itself() -> None:
+def test_a_task_without_a_service_carries_its_own_aliases() -> None:
     cell = Cell()
     wish = NetworkAttachmentSpec(target="net", aliases=("api",))
     [task] = tasks_of(service("x", networks=[wish]), 1, state=TaskState.NEW)
@@ -189,7 +189,7 @@ def test_a_task_without_a_service_has_its_aliases_itself() -> None:
     assert member(told, "net", lone).names == (lone.id[:12], "api")
 
 
-def test_names_are_told_with_the_stack_that_they_belong_to() -> None:
+def test_dns_names_carry_their_stack() -> None:
     cell = Cell()
     owner = service("zoo_app", networks=["net"])
     owner = replace(owner, spec=replace(owner.spec, labels={STACK_LABEL: "zoo"}))
@@ -225,7 +225,7 @@ def test_services_with_their_virtual_ips_and_names() -> None:
         (TaskState.RUNNING, TaskState.REMOVE, False),
     ],
 )
-def test_health(state: TaskState, desired: TaskState, healthy: bool) -> None:
+def test_only_healthy_tasks_are_ingress_targets(state: TaskState, desired: TaskState, healthy: bool) -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", networks=["net"], ports=[HTTP]), 1, "a")
     cell.rounds.set_state(task, state=state, desired=desired)
@@ -261,7 +261,7 @@ def test_the_ingress_table_goes_to_every_node() -> None:
     assert [(s.vip, s.names) for s in ingress.services] == [("10.0.0.2", ())]
 
 
-def test_a_range_of_ports_names_its_targets_once_except_to_an_older_agent() -> None:
+def test_a_port_range_lists_its_targets_once_except_for_an_older_agent() -> None:
     cell = Cell()
     ports = [PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(7000, 7200)]
     tasks = cell.deploy(service("media", ports=ports), 2, "b")
@@ -292,7 +292,7 @@ def test_only_chosen_nodes_serve_ingress() -> None:
 # ------------------------------------------------------------------------------------------------- deltas
 
 
-def test_only_concerned_nodes_are_told() -> None:
+def test_only_affected_nodes_get_a_delta() -> None:
     cell = Cell()
     cell.deploy(service("far", networks=["other"]), 1, "c")
     cell.open("a", "b", "c")
@@ -305,7 +305,7 @@ def test_only_concerned_nodes_are_told() -> None:
     assert deltas["a"].ingress is None
 
 
-def test_a_report_is_not_news_to_the_node_that_made_it() -> None:
+def test_a_status_report_is_not_echoed_to_its_node() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", container=NEEDY), 1, "a")
     cell.open("a", "b", "c")
@@ -314,7 +314,7 @@ def test_a_report_is_not_news_to_the_node_that_made_it() -> None:
     assert cell.deltas() == {}
 
 
-def test_a_wish_is() -> None:
+def test_a_changed_desired_state_is_sent_to_the_node() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app"), 1, "a")
     cell.open("a", "b")
@@ -324,7 +324,7 @@ def test_a_wish_is() -> None:
     assert list(deltas) == ["a"]
 
 
-def test_an_ended_task_takes_its_needs_away_once() -> None:
+def test_the_dependencies_of_a_finished_task_are_removed_once() -> None:
     cell = Cell()
     [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
     cell.open("a")
@@ -342,7 +342,7 @@ def test_an_ended_task_takes_its_needs_away_once() -> None:
     assert delta == Assignments(complete=False, removed_tasks=(task.id,))
 
 
-def test_one_member_changed_is_all_that_the_nodes_of_the_network_are_told() -> None:
+def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network() -> None:
     cell = Cell()
     web = service("web", networks=["net", "other"])
     tasks = cell.deploy(web, 3)
@@ -359,7 +359,7 @@ def test_one_member_changed_is_all_that_the_nodes_of_the_network_are_told() -> N
     assert all((delta.tasks, delta.networks) == ((), ()) for delta in deltas.values())
 
 
-def test_a_service_more_or_less_is_all_that_the_nodes_of_its_network_are_told() -> None:
+def test_an_added_or_removed_service_is_sent_as_a_delta() -> None:
     cell = Cell()
     cell.deploy(service("web", networks=["net"]), 1, "a")
     cell.open("a", "b")
@@ -375,7 +375,7 @@ def test_a_service_more_or_less_is_all_that_the_nodes_of_its_network_are_told() 
     assert [entry.name for entry in cell.tables["a"].networks["net"].services] == ["web"]
 
 
-def test_a_network_that_is_another_is_told_whole() -> None:
+def test_a_network_whose_settings_changed_is_sent_in_full() -> None:
     cell = Cell()
     cell.deploy(service("web", networks=["net"]), 1, "a")
     cell.open("a")
@@ -386,7 +386,7 @@ def test_a_network_that_is_another_is_told_whole() -> None:
     assert table(delta, "net").network.vni == known.vni + 100
 
 
-def test_a_node_that_comes_back_before_a_change_was_collected_is_told_it_once() -> None:
+def test_a_node_that_reconnects_gets_a_pending_change_only_once() -> None:
     cell = Cell()
     [task] = cell.deploy(service("web", networks=["net"]), 1, "a")
     cell.open("a")
@@ -398,7 +398,7 @@ def test_a_node_that_comes_back_before_a_change_was_collected_is_told_it_once() 
 
 
 def test_a_task_leaves_dns_and_ingress_before_it_is_stopped() -> None:
-    """In the very message that wants it to shut down it is not healthy any more."""
+    """The message that tells the task to shut down already marks it as unhealthy."""
     cell = Cell()
     web = service("web", networks=["net"], ports=[HTTP])
     first, second = cell.deploy(web, 2)
@@ -432,7 +432,7 @@ def test_commits_between_two_collections_are_one_delta() -> None:
     assert (delta.tasks, delta.removed_networks) == ((), ("net",))
 
 
-def test_a_closed_node_is_told_nothing_and_starts_again_with_everything() -> None:
+def test_a_disconnected_node_gets_no_deltas_and_a_full_set_when_it_reconnects() -> None:
     cell = Cell()
     [first] = cell.deploy(service("first", networks=["net"]), 1, "a")
     cell.open("a")
@@ -444,7 +444,7 @@ def test_a_closed_node_is_told_nothing_and_starts_again_with_everything() -> Non
     assert [t.id for t in told.tasks] == [task.id, first.id]
 
 
-def test_a_moved_vxlan_endpoint_is_told_to_those_that_send_there() -> None:
+def test_a_changed_vxlan_endpoint_is_sent_to_the_nodes_peers() -> None:
     cell = Cell()
     cell.deploy(service("web", networks=["net"]), 2)
     cell.open("a", "b", "c")
@@ -454,7 +454,7 @@ def test_a_moved_vxlan_endpoint_is_told_to_those_that_send_there() -> None:
     assert "198.51.100.7" in {m.node_addr for m in cell.tables["a"].networks["net"].members}
 
 
-def test_tasks_are_lost_with_their_node_until_it_is_back() -> None:
+def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
     cell = Cell()
     owner = service("web", networks=["net"], ports=[HTTP])
     cell.deploy(owner, 2)
@@ -465,7 +465,7 @@ def test_tasks_are_lost_with_their_node_until_it_is_back() -> None:
     assert far is not None and here.node_id != there.node_id
     up, silent, gone = (True, False), (False, False), (False, True)
     for state, answers, expected in (
-        (NodeState.DOWN, True, silent),  # its agent alone: who is connected stays so
+        (NodeState.DOWN, True, silent),  # only the agent is down: existing connections stay open
         (NodeState.DOWN, False, gone),
         (NodeState.READY, False, up),
     ):
@@ -491,7 +491,7 @@ def test_a_node_that_joins_is_known_on_the_ingress_network() -> None:
     }
 
 
-def test_new_ingress_selection() -> None:
+def test_changing_the_ingress_nodes_updates_their_tables() -> None:
     cell = Cell()
     cell.deploy(service("web", ports=[HTTP]), 1, "a")
     cell.open("a", "b", "c")
@@ -503,7 +503,7 @@ def test_new_ingress_selection() -> None:
     assert "b" not in deltas
 
 
-def test_labels_of_a_secret_reach_those_that_hold_it() -> None:
+def test_changed_labels_of_a_secret_are_sent_to_the_nodes_that_have_it() -> None:
     cell = Cell()
     cell.deploy(service("app", container=NEEDY), 1, "a")
     cell.open("a", "b")
@@ -513,7 +513,7 @@ def test_labels_of_a_secret_reach_those_that_hold_it() -> None:
     assert [s.id for s in deltas["a"].secrets] == ["sec"]
 
 
-def test_after_the_state_was_read_again_nodes_are_told_the_difference() -> None:
+def test_after_a_state_reload_nodes_get_only_the_difference() -> None:
     cell = Cell()
     kept, gone = cell.deploy(service("app", networks=["net"], container=NEEDY), 2, "a")
     cell.open("a", "b")
@@ -534,7 +534,7 @@ def test_after_the_state_was_read_again_nodes_are_told_the_difference() -> None:
     assert [m.task_id for m in cell.tables["a"].networks["net"].members] == [kept.id]
 
 
-def test_the_nodes_of_an_encrypted_network_are_told_each_others_keys() -> None:
+def test_the_nodes_of_an_encrypted_network_get_each_others_keys() -> None:
     cell = Cell()
     encrypted = Driver(name="overlay", options={"encrypted": "true"})
     known = next(n for n in cell.rounds.view.networks() if n.id == "net")
@@ -567,7 +567,7 @@ def test_the_nodes_of_an_encrypted_network_are_told_each_others_keys() -> None:
 
 
 @pytest.mark.parametrize("ipam", [(), (IpamPool(subnet="fd00:7::/64"),)], ids=["chosen", "asked for"])
-def test_members_and_services_have_an_address_of_each_family(ipam: tuple[IpamPool, ...]) -> None:
+def test_members_and_services_have_an_ipv4_and_an_ipv6_address(ipam: tuple[IpamPool, ...]) -> None:
     cell = Cell()
     cell.rounds.put(network("dual", created=3, enable_ipv6=True, ipam=ipam))
     owner = service("web", networks=["dual", "net"])

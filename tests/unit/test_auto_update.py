@@ -76,14 +76,14 @@ def test_a_digest_that_failed_is_rolled_back_and_never_retried(swarm):
     assert check(swarm)[0] == pinned(2) and len(history(swarm)) == 2
 
 
-def test_a_digest_that_a_user_rolled_back_stays_away(swarm):
+def test_a_digest_that_a_user_rolled_back_is_not_deployed_again(swarm):
     push(swarm, 2)
     check(swarm)
     swarm("stack", "rollback", "shop")
     assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 3
 
 
-def test_a_nodes_stale_copy_is_not_deployed_while_the_registry_is_down(swarm, monkeypatch):
+def test_a_stale_local_image_is_not_deployed_while_the_registry_is_down(swarm, monkeypatch):
     monkeypatch.setattr(auto_update, "RETRY", 0.0)
 
     def troubles() -> set[str]:

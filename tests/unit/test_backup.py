@@ -1,4 +1,4 @@
-"""Backups without a server: the file's form, damage, and restoring."""
+"""Cluster backups without a server: the file format, corruption, and restoring."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ OBJECTS: tuple[Object, ...] = (
 )
 
 
-async def test_backup_holds_what_the_store_does() -> None:
+async def test_a_backup_contains_all_objects_of_the_store() -> None:
     store = MemoryStore()
     await store.commit([Put(obj) for obj in OBJECTS])
     taken = await backup.take(store, 5.0, [b"k" * 32])
@@ -34,7 +34,7 @@ async def test_backup_holds_what_the_store_does() -> None:
     assert plain == sorted(OBJECTS, key=lambda o: type(o).__name__.lower())
 
 
-def test_file_reads_back(tmp_path: Path) -> None:
+def test_a_saved_backup_loads_unchanged(tmp_path: Path) -> None:
     original = Backup(1.5, 7, OBJECTS, (b"k" * 32, b"l" * 32))
     backup.save(original, tmp_path / "b")
     assert backup.load(tmp_path / "b") == original
@@ -44,7 +44,7 @@ def test_empty_backup() -> None:
     assert backup.unpack(backup.pack(Backup(0, 0, ()))) == Backup(0, 0, ())
 
 
-def test_damage_is_found_and_named(tmp_path: Path) -> None:
+def test_a_damaged_backup_is_reported_with_the_cause(tmp_path: Path) -> None:
     good = backup.pack(Backup(1.5, 7, OBJECTS))
     whole = zlib.decompress(good[len(MAGIC) :])
     middle = len(good) // 2
@@ -63,7 +63,7 @@ def test_damage_is_found_and_named(tmp_path: Path) -> None:
         backup.load(tmp_path / "missing")
 
 
-def test_an_encrypted_backup_opens_with_its_passphrase_alone(
+def test_an_encrypted_backup_opens_only_with_its_passphrase(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(backup, "COST", 16)
@@ -91,7 +91,7 @@ def test_a_plain_backup_needs_no_passphrase(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("passphrase", ["", "correct horse"])
-def test_images_and_volumes_follow_the_state(
+def test_images_and_volumes_are_appended_after_the_state(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, passphrase: str
 ) -> None:
     monkeypatch.setattr(backup, "COST", 2)

@@ -19,7 +19,7 @@ from pyswarm.images.dockerfiles import secrets
 from pyswarm.images.registries import header
 
 
-def test_options() -> None:
+def test_buildkit_options_become_a_build_request() -> None:
     options = {
         "filename": "Dockerfile",
         "target": "prod",
@@ -56,12 +56,12 @@ def test_options() -> None:
         ({"context:x": "input:x"}, "", "build context x"),
     ],
 )
-def test_refusals(options: dict[str, str], exporter: str, words: str) -> None:
+def test_unsupported_build_options_are_refused(options: dict[str, str], exporter: str, words: str) -> None:
     with pytest.raises(Invalid, match=words):
         request.arguments(options, exporter, {})
 
 
-def test_what_a_dockerfile_needs() -> None:
+def test_registries_and_excluded_files_are_read_from_the_build_inputs() -> None:
     text = (
         "FROM --platform=linux/amd64 reg.example/a AS b\nFROM nginx\nCOPY --from=ghcr.io/x/y /a /\n"
         "RUN --mount=type=secret,id=one --mount=type=cache,target=/c --mount=target=/run/two,type=secret cat\n"
@@ -72,7 +72,7 @@ def test_what_a_dockerfile_needs() -> None:
 
 
 async def test_files_become_an_archive() -> None:
-    """One that was cut short, or has grown, while it was read keeps the length that was named."""
+    """A file that shrinks or grows while it is read keeps the length that was announced."""
 
     async def entries() -> AsyncIterator[tuple[tarfile.TarInfo, bytes]]:
         for name, pieces in (("whole", [b"ab", b"cd"]), ("shrunk", [b"ab"]), ("grown", [b"abcdef"])):
@@ -88,7 +88,7 @@ async def test_files_become_an_archive() -> None:
     assert read == {"whole": b"abcd", "shrunk": b"ab\0\0", "grown": b"abcd"}
 
 
-def test_steps() -> None:
+def test_build_steps_become_buildkit_progress_messages() -> None:
     steps = Steps("ref", SystemClock())
     first = steps.line("STEP 1/2: FROM a").vertexes[0]
     assert (first.name, first.HasField("completed")) == ("[1/2] FROM a", False)

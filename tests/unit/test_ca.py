@@ -63,31 +63,33 @@ def request(
     return IssueRequest(csr=csr, token=token, availability=availability, addr=addr)
 
 
-def test_new_cluster_keeps_its_key_sealed(authority: Authority, cluster: Cluster) -> None:
+def test_a_new_cluster_stores_its_ca_key_encrypted(authority: Authority, cluster: Cluster) -> None:
     assert b"PRIVATE KEY" not in cluster.root_ca.key
     pki.check_root(authority.root(cluster), NOW)
     assert len({cluster.root_ca.join_tokens.worker, cluster.root_ca.join_tokens.manager}) == 2
 
 
-def test_a_ca_that_was_brought_is_checked(authority: Authority) -> None:
+def test_a_user_supplied_ca_is_validated(authority: Authority) -> None:
     root = pki.create_root(NOW, "our own")
     assert authority.create_cluster("c", ClusterSpec(), root).root_ca.cert == root.cert.decode()
     with pytest.raises(Invalid, match="do not belong together"):
         authority.create_cluster("c", ClusterSpec(), pki.KeyPair(root.cert, pki.new_key()))
 
 
-def test_external_ca_signs_nothing_here(authority: Authority, cluster: Cluster) -> None:
+def test_the_managers_sign_nothing_when_an_external_ca_is_used(
+    authority: Authority, cluster: Cluster
+) -> None:
     with pytest.raises(Conflict, match="uses an external CA"):
         authority.root(replace(cluster, root_ca=replace(cluster.root_ca, key=b"")))
 
 
-def test_tokens_decide_on_the_role(authority: Authority, cluster: Cluster) -> None:
+def test_the_join_token_determines_the_role(authority: Authority, cluster: Cluster) -> None:
     worker, manager = authority.tokens(cluster)
     assert authority.admit(cluster, worker) == "worker"
     assert authority.admit(cluster, manager) == "manager"
 
 
-def test_rotated_token_lets_nobody_in(authority: Authority, cluster: Cluster) -> None:
+def test_a_rotated_token_is_rejected(authority: Authority, cluster: Cluster) -> None:
     worker, manager = authority.tokens(cluster)
     rotated = authority.rotate_tokens(cluster, worker=True, manager=False)
     with pytest.raises(PermissionDenied, match="not valid"):
@@ -111,7 +113,7 @@ def test_cluster_without_tokens_admits_nobody(authority: Authority, cluster: Clu
         authority.admit(empty, token)
 
 
-def test_revoked_certificates_are_kept_until_they_end(authority: Authority, cluster: Cluster) -> None:
+def test_revoked_certificates_are_listed_until_they_expire(authority: Authority, cluster: Cluster) -> None:
     life = cluster.spec.node_cert_expiry
     once = trust.revoked(cluster, Node(id="a", certificate_serial="aa"), NOW)
     twice = trust.revoked(once, Node(id="b", certificate_serial="bb"), NOW + 10)
@@ -125,7 +127,7 @@ def test_revoked_certificates_are_kept_until_they_end(authority: Authority, clus
 
 
 def test_all_certificates_of_a_node_are_revoked_at_once(authority: Authority, cluster: Cluster) -> None:
-    """Renewed ones too: each is good for whoever has its key, until it ends."""
+    """This includes certificates that were renewed, because each stays valid until it expires."""
     node, serials = Node(id="a"), list[str]()
     for age in (100.0, 1.0, 0.0):
         who = pki.identity(
@@ -147,7 +149,7 @@ def test_client_certificate_for_a_context(authority: Authority, cluster: Cluster
         authority.sign_client(cluster, "", csr)
 
 
-async def test_joining_makes_the_record_and_the_certificate(
+async def test_joining_creates_a_node_record_and_a_certificate(
     service: CAService, authority: Authority, cluster: Cluster, store: MemoryStore
 ) -> None:
     assert (await service.get_root_ca(Empty(), ANYONE)).cert == cluster.root_ca.cert
@@ -163,7 +165,7 @@ async def test_joining_makes_the_record_and_the_certificate(
         assert node.certificate_serial == who.serial
 
 
-async def test_asking_twice_makes_one_node(
+async def test_a_repeated_join_request_creates_only_one_node(
     service: CAService, authority: Authority, cluster: Cluster, store: MemoryStore
 ) -> None:
     worker, manager = authority.tokens(cluster)
@@ -209,7 +211,7 @@ async def test_renewal_follows_the_role_in_the_spec(
     assert node.certificate_serial == pki.identity(promoted.cert).serial
 
 
-async def test_removed_nodes_and_strangers_get_none(
+async def test_removed_nodes_and_nodes_of_other_clusters_get_no_certificate(
     service: CAService, authority: Authority, cluster: Cluster, store: MemoryStore
 ) -> None:
     key = pki.new_key()
@@ -245,13 +247,13 @@ async def test_concurrent_change_of_the_record_is_not_lost(
     assert after.spec.labels == {"a": "b"} and after.certificate_serial != node.certificate_serial
 
 
-async def test_before_the_cluster_has_a_record(authority: Authority) -> None:
+async def test_requests_fail_while_the_cluster_is_initializing(authority: Authority) -> None:
     service = CAService(MemoryStore(), authority, Clock(), lambda: ())
     with pytest.raises(NotFound, match="is still initializing"):
         await service.get_root_ca(Empty(), ANYONE)
 
 
-def test_managers_certificate_names_its_addresses(authority: Authority, cluster: Cluster) -> None:
+def test_a_manager_certificate_lists_its_addresses(authority: Authority, cluster: Cluster) -> None:
     node = Node(
         id="m1",
         spec=NodeSpec(role="manager"),
@@ -281,10 +283,10 @@ def test_host_of(address: str, host: str) -> None:
     assert host_of(address) == host
 
 
-async def test_a_manager_whose_etcd_the_others_do_not_take_is_not_let_in(
+async def test_a_manager_with_an_incompatible_etcd_cannot_join(
     service: CAService, authority: Authority, store: MemoryStore, cluster: Cluster
 ) -> None:
-    """It is told before anything of it is written down; a worker needs none."""
+    """The join is refused before anything is stored. A worker needs no etcd."""
     status = ManagerStatus(raft_id="1", etcd_version="3.5.16")
     await store.commit([Put(Node(id="m1", manager_status=status))])
     worker, manager = authority.tokens(cluster)

@@ -24,7 +24,7 @@ def converted(tmp_path, extension: str):
     return convert_stack(load_project([tmp_path / "compose.yml"], environ={}), "shop").services[0]
 
 
-def test_the_compose_key(tmp_path) -> None:
+def test_the_canary_key_is_converted_to_a_spec(tmp_path) -> None:
     spec = converted(
         tmp_path, "{domains: [a.localhost], canary: {weight: 20%, for: 1m, max_error_rate: 0.5%}}"
     )
@@ -75,7 +75,7 @@ def test_the_proxy_splits_requests_only_until_the_canary_is_promoted() -> None:
         stage.do("promote web")
 
 
-def test_a_waiting_command_and_why_know_of_the_canary() -> None:
+def test_progress_and_why_report_the_canary() -> None:
     stage = in_canary()
     service, tasks = next(stage.view.services()), list(stage.view.tasks())
     known = Known({node.id: node for node in stage.view.nodes()}, {service.id: service})

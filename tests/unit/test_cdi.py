@@ -69,7 +69,7 @@ def asking(*requests: DeviceRequest, named: tuple[str, ...] = (), given: tuple[s
         (asking(given=("1",)), ["1"]),
     ],
 )
-def test_what_a_task_gets(task: Task, names: list[str]) -> None:
+def test_a_task_gets_the_devices_that_it_requests(task: Task, names: list[str]) -> None:
     assert cdi.wants(task)
     assert [device.name.partition("=")[2] for device in cdi.chosen(task, devices(GPUS))] == names
 
@@ -90,12 +90,12 @@ def test_what_a_task_gets(task: Task, names: list[str]) -> None:
         (asking(named=("amd.com/gpu=0",)), "has no amd.com/gpu=0: it has nvidia.com/gpu=0, "),
     ],
 )
-def test_what_a_node_has_not_is_refused(task: Task, reason: str) -> None:
+def test_a_device_that_the_node_lacks_is_refused(task: Task, reason: str) -> None:
     with pytest.raises(Invalid, match=reason):
         cdi.chosen(task, devices(GPUS))
 
 
-def test_a_task_without_devices_wants_none() -> None:
+def test_a_task_without_cdi_devices_requests_none() -> None:
     assert not cdi.wants(asking(named=("/dev/null",)))
     assert not cdi.wants(Task(id="t", assigned_generic=(GenericResource(kind="gpu", value=2),)))
 
@@ -107,7 +107,7 @@ def test_two_names_of_one_device_are_one_resource() -> None:
     ]
 
 
-def test_a_container_gets_what_its_devices_ask_for() -> None:
+def test_a_container_gets_the_edits_of_its_devices() -> None:
     made = config()
     cdi.inject(made, cdi.chosen(asking(named=("nvidia.com/gpu=0", "nvidia.com/gpu=1")), devices(GPUS)), look)
     assert made["process"]["env"] == ["A=1", "B=2", "NVIDIA_VISIBLE_DEVICES=void"]
@@ -125,13 +125,13 @@ def test_a_container_gets_what_its_devices_ask_for() -> None:
     assert list(made)[-1] == "linux"
 
 
-def test_a_device_that_is_described_but_not_there() -> None:
+def test_a_described_device_that_is_missing_is_an_error() -> None:
     gone = GPUS.replace("/dev/nvidia1", "/dev/nvidia9")
     with pytest.raises(Invalid, match="needs /dev/nvidia9, which this node does not have"):
         cdi.inject(config(), cdi.chosen(asking(named=("nvidia.com/gpu=1",)), devices(gone)), look)
 
 
-def test_what_is_not_supported_is_not_ignored() -> None:
+def test_unsupported_cdi_fields_are_refused() -> None:
     edits = {"netDevices": [{"hostInterfaceName": "a", "name": "b"}]}
     text = json.dumps(
         {"cdiVersion": "1.1.0", "kind": "a.com/b", "devices": [{"name": "c", "containerEdits": edits}]}
@@ -140,8 +140,10 @@ def test_what_is_not_supported_is_not_ignored() -> None:
         cdi.inject(config(), tuple(devices(text).values()), look)
 
 
-def test_descriptions_on_disk(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """The later directory counts; what is damaged is said and left out."""
+def test_cdi_specs_are_loaded_from_their_directories(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A later directory takes precedence. An invalid file is logged and skipped."""
     for name, text in {
         "a/nvidia.yaml": GPUS,
         "a/readme.txt": "x",

@@ -58,7 +58,7 @@ def test_only_names_that_a_ca_may_sign_are_ordered(
 
 
 class Planning(Rounds):
-    """The reconciler alone; the test plays the worker."""
+    """Runs only the reconciler; the test acts as the worker."""
 
     def __init__(self, *domains: Route | str, settings: AcmeSettings = PRIVATE) -> None:
         super().__init__(CertificateReconciler())
@@ -91,7 +91,9 @@ class Planning(Rounds):
 
 
 @pytest.mark.parametrize(("life", "renewed_after"), [(90 * DAY, 60 * DAY), (6 * DAY, 3 * DAY)])
-def test_renewal_starts_with_a_third_of_the_life_left_or_half_of_a_short_one(life, renewed_after) -> None:
+def test_renewal_starts_when_a_third_of_the_lifetime_is_left_or_half_of_a_short_one(
+    life, renewed_after
+) -> None:
     planning = Planning(HOST)
     assert planning.open_orders() == [HOST]
     planning.issue(life=life)
@@ -106,14 +108,16 @@ def test_renewal_starts_with_a_third_of_the_life_left_or_half_of_a_short_one(lif
         (Code.CA_UNREACHABLE, [5, 5, 10, 20, 40, 80, 160, 300, 300]),
     ],
 )
-def test_only_failures_that_the_ca_counts_back_off_for_long(code: Code, waits: list[float]) -> None:
+def test_only_failures_that_count_against_the_cas_rate_limit_back_off_for_long(
+    code: Code, waits: list[float]
+) -> None:
     planning = Planning(HOST)
     for wait in waits:
         planning.fail(code)
         assert planning.next_order() == wait
 
 
-def test_retries_come_closer_before_the_certificate_expires() -> None:
+def test_retries_become_more_frequent_as_the_certificate_nears_expiry() -> None:
     planning = Planning(HOST)
     planning.issue(life=2 * DAY)
     attempts = 0
@@ -155,7 +159,7 @@ def test_routes_of_one_host_share_a_certificate_and_plain_http_has_none() -> Non
     assert [(each.id, each.source.kind) for each in planning.view.all(Certificate)] == [(HOST, "cluster")]
 
 
-def test_lets_encrypt_gets_few_orders_at_a_time_and_no_more_than_it_allows() -> None:
+def test_orders_to_lets_encrypt_are_limited_in_concurrency_and_rate() -> None:
     planning = Planning(*(f"site{number}.pyswarm.dev" for number in range(260)), settings=AcmeSettings())
     ordered = 0
     while hosts := planning.open_orders():
@@ -166,7 +170,7 @@ def test_lets_encrypt_gets_few_orders_at_a_time_and_no_more_than_it_allows() -> 
     assert planning.next_order() == reconciler.PACE_PERIOD
 
 
-def test_the_ca_cannot_put_a_renewal_off_until_the_end() -> None:
+def test_the_ca_cannot_postpone_a_renewal_until_expiry() -> None:
     planning = Planning(HOST)
     planning.issue()
     planning.put(schedule.advised(planning.record(), NOW + 100 * DAY, NOW))
@@ -236,7 +240,7 @@ async def test_a_bad_secret_leaves_the_previous_certificate_in_use() -> None:
         assert (done.chain, done.reason, schedule.due_at(done)) == (second.chain, None, None)
 
 
-def test_a_certificate_is_read_as_users_save_it() -> None:
+def test_certificates_are_accepted_in_the_formats_that_users_save() -> None:
     mine, root = own("*.example.com"), pki.create_root(NOW).cert
     key = serialization.load_pem_private_key(mine.key, None).private_bytes(
         serialization.Encoding.PEM,

@@ -1,4 +1,4 @@
-"""Control groups: which layout a machine has, names of both drivers, and what the files mean."""
+"""Control groups: detecting a machine's layout, the paths for both cgroup drivers, and parsing the usage files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ HYBRID = """\
 """
 
 
-def test_mountinfo() -> None:
+def test_hierarchies_are_read_from_mountinfo() -> None:
     v1, unified = cgroups.parse_mountinfo(HYBRID)
     assert v1 == {
         "cpu": "/sys/fs/cgroup/cpu,cpuacct",
@@ -34,7 +34,7 @@ def test_mountinfo() -> None:
     ("lines", "version"),
     [(HYBRID, "hybrid"), (HYBRID.replace("cgroup2", "tmpfs"), "v1"), (HYBRID.splitlines()[4], "v2")],
 )
-def test_versions(lines: str, version: str) -> None:
+def test_the_cgroup_version_is_detected(lines: str, version: str) -> None:
     assert cgroups.detect(lines).version == version
 
 
@@ -128,14 +128,14 @@ def test_processes_and_removal(v1: CgroupLayout, tmp_path: Path) -> None:
     (tmp_path / "pids/p/t/inner/cgroup.procs").write_text("7\n")
     assert cgroups.processes(v1, "/p/t") == [3, 7, 12]
     (tmp_path / "pids/p/t/cgroup.procs").unlink()
-    assert not cgroups.remove(v1, "/p/t")  # the file stands for what the kernel would refuse to lose
+    assert not cgroups.remove(v1, "/p/t")  # the file simulates a cgroup that the kernel refuses to remove
     (tmp_path / "pids/p/t/inner/cgroup.procs").unlink()
     assert cgroups.remove(v1, "/p/t")
     assert not list(tmp_path.glob("*/p/*"))
     assert cgroups.remove(v1, "/p/t")
 
 
-def test_weights_of_a_machine_without() -> None:
+def test_missing_controller_features_are_detected() -> None:
     layout = cgroups.detect("1 1 0:1 / /nonexistent rw - cgroup cgroup rw,memory,blkio,cpu\n")
     assert (layout.swap, layout.blkio_weight, layout.realtime) == (False, False, False)
 
@@ -144,5 +144,5 @@ def test_weights_of_a_machine_without() -> None:
     ("parent", "name"),
     [("/pyswarm", "pyswarm.slice"), ("/a/b", "b.slice"), ("x.slice", "x.slice"), ("/", "system.slice")],
 )
-def test_slices(parent: str, name: str) -> None:
+def test_cgroup_parents_become_systemd_slice_names(parent: str, name: str) -> None:
     assert cgroups.slice_name(parent) == name

@@ -10,7 +10,7 @@ from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
 
 
-async def test_a_change_wakes_also_when_it_came_between_two_waits(tmp_path, monkeypatch):
+async def test_a_change_between_two_waits_is_not_missed(tmp_path, monkeypatch):
     monkeypatch.setattr(change_notifier, "LATEST", 3600.0)
     socket, ours = NodeConfig(node_id="n", cluster_id="c", run_dir=str(tmp_path)).socket, ("label", "of=us")
     with CliManager(tmp_path):

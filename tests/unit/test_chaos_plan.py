@@ -9,7 +9,7 @@ from tests.chaos.plan import LEADER, Kind, plan
 MANAGERS, WORKERS = ("m1", "m2", "m3"), ("w1", "w2")
 
 
-def test_a_seed_is_a_plan() -> None:
+def test_a_seed_determines_the_plan() -> None:
     assert plan(3, 60, MANAGERS, WORKERS, ("m3",)) == plan(3, 60, MANAGERS, WORKERS, ("m3",))
     assert plan(3, 60, MANAGERS, WORKERS, ("m3",)) != plan(4, 60, MANAGERS, WORKERS, ("m3",))
 
@@ -22,7 +22,7 @@ def test_faults_begin_and_end_within_the_run() -> None:
         assert [fault.at for fault in faults] == sorted(fault.at for fault in faults)
 
 
-def test_every_kind_comes_up_and_hits_what_is_there() -> None:
+def test_every_kind_of_fault_occurs_and_targets_an_existing_node() -> None:
     faults = plan(1, 3600, MANAGERS, WORKERS, ("m3",))
     assert {fault.kind for fault in faults} == set(get_args(Kind))
     for fault in faults:
@@ -33,5 +33,5 @@ def test_every_kind_comes_up_and_hits_what_is_there() -> None:
         assert str(fault).startswith(fault.kind)
 
 
-def test_without_small_disks_none_is_filled() -> None:
+def test_no_disk_is_filled_unless_a_node_has_a_small_disk() -> None:
     assert not [f for f in plan(1, 3600, MANAGERS, WORKERS, ()) if f.kind == "full disk"]

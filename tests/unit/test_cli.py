@@ -41,7 +41,7 @@ from tests.unit.cli_manager import CliManager
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """No configuration of the person who runs the tests is read or written."""
+    """Isolate the tests from the configuration of the user who runs them."""
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path / "docker"))
     monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path / "pyswarm"))
     for name in ("PYSWARM_CONTEXT", "PYSWARM_HOST"):
@@ -87,8 +87,8 @@ def test_help_and_lists_import_nothing_heavy(swarm: CliManager, monkeypatch: pyt
         assert said in output
 
 
-def test_a_look_ends_with_its_code_and_all_that_it_said(swarm: CliManager) -> None:
-    """Its process ends without Python's ceremony."""
+def test_a_read_only_command_keeps_its_exit_code_and_flushes_its_output(swarm: CliManager) -> None:
+    """Such a command exits without Python's usual interpreter shutdown."""
     swarm("service", "create", "-d", "--name", "web", "nginx")
     for words, code in ((["ls"], 0), (["inspect", "web", "other"], 1)):
         done = subprocess.run(
@@ -180,13 +180,15 @@ def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> Non
         (["logs", "--tail", "some", "x"], 1, "No such task or service: x"),
     ],
 )
-def test_wrong_requests(swarm: CliManager, arguments: list[str], code: int, text: str) -> None:
+def test_invalid_commands_print_an_error_without_a_traceback(
+    swarm: CliManager, arguments: list[str], code: int, text: str
+) -> None:
     result = swarm(*arguments, code=code)
     assert text in result.stderr
     assert "Traceback" not in result.stderr
 
 
-def test_life_of_a_service(swarm: CliManager) -> None:
+def test_a_service_is_created_updated_and_removed(swarm: CliManager) -> None:
     made = swarm(
         "service", "create", "-d", "--name", "web", "--replicas", "2", "nginx", "nginx", "-g", "x"
     ).stdout
@@ -213,10 +215,10 @@ def test_life_of_a_service(swarm: CliManager) -> None:
     assert swarm.objects(lambda view: next(iter(view.services())).pending_delete)
 
 
-def test_images_are_looked_up_when_somebody_names_one(
+def test_an_image_is_resolved_only_when_the_user_names_one(
     swarm: CliManager, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else `scale` would start running tasks anew, of a service whose image is not pinned."""
+    """Otherwise `scale` would replace the running tasks of a service whose image is not pinned."""
     asked: list[str] = []
 
     async def digest(images: Images, image: str, auth: str) -> dict[str, str]:
@@ -232,8 +234,8 @@ def test_images_are_looked_up_when_somebody_names_one(
     assert asked == ["nginx:1"]
 
 
-def test_create_waits_until_it_converged(swarm: CliManager) -> None:
-    """The agents are played: this test is the one that lets the tasks run."""
+def test_create_waits_until_the_service_has_converged(swarm: CliManager) -> None:
+    """The agents are simulated, so the test itself reports the tasks as running."""
 
     def agent() -> None:
         for _ in range(2000):
@@ -254,7 +256,7 @@ def test_create_waits_until_it_converged(swarm: CliManager) -> None:
     assert "web: 2/2 running\nverify: Service web converged\n" in result.stderr
 
 
-def test_a_timeout_tells_why_and_shows_the_log(swarm: CliManager) -> None:
+def test_a_timeout_prints_the_reason_and_the_log(swarm: CliManager) -> None:
     swarm.played.logs = [LogMessage(data=b"starting\ncannot find the database\n")]
     swarm("service", "create", "-d", "--name", "web", "--restart-condition", "none", "nginx")
     task: Task = swarm.wait_for(lambda view: next((t for t in view.tasks() if t.node_id), None))
@@ -290,7 +292,7 @@ def test_nodes(swarm: CliManager) -> None:
     assert swarm("node", "inspect", "self", "--format", "{{.Description.Hostname}}").stdout == "alpha\n"
 
 
-def test_a_service_moves_between_its_nodes_network_and_the_clusters(swarm: CliManager) -> None:
+def test_a_service_can_switch_between_the_host_network_and_an_overlay(swarm: CliManager) -> None:
     def targets() -> str:
         return swarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate.Networks}}", "web").stdout
 
@@ -401,7 +403,7 @@ def test_a_dry_run_fails_if_the_deploy_would(swarm: CliManager, tmp_path: Path, 
     assert "shop_web" in result.stdout
 
 
-def test_life_of_a_stack(swarm: CliManager, tmp_path: Path) -> None:
+def test_a_stack_is_planned_deployed_and_removed(swarm: CliManager, tmp_path: Path) -> None:
     file = tmp_path / "compose.yml"
     file.write_text(COMPOSE)
     (tmp_path / "password").write_text("x")
@@ -503,7 +505,7 @@ def test_exec(swarm: CliManager) -> None:
     assert "not a TTY" in swarm("exec", "-it", "web", "sh", code=1).stderr
 
 
-def test_an_image_that_is_not_pinned_is_told(swarm: CliManager) -> None:
+def test_an_image_that_cannot_be_pinned_causes_a_warning(swarm: CliManager) -> None:
     words = "image nginx:latest could not be accessed on a registry to record\nits digest."
     assert words in swarm("service", "create", "-d", "--name", "web", "nginx").stderr
     assert "digest" not in swarm("service", "create", "-d", "--no-resolve-image", "nginx").stderr
@@ -754,7 +756,7 @@ OFFERED = {
     "service create --network fr": ["front"],
     "service update --network-add fr": ["front"],
 }
-"""What the tab key offers after some words."""
+"""The completions that are expected after each partial command line."""
 TABS = """
 import contextlib, os, sys
 from cli import main
@@ -769,7 +771,7 @@ for words in sys.argv[1:]:
 """
 
 
-def test_the_tab_key(swarm: CliManager) -> None:
+def test_tab_completion(swarm: CliManager) -> None:
     swarm("service", "create", "-d", "--name", "web", "nginx")
     swarm("network", "create", "front")
     swarm.played.answers["image.ls"] = IMAGES
@@ -795,9 +797,7 @@ def test_compose_commands(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
 @pytest.mark.parametrize(
     ("said", "condition"), [((), "on-failure"), (("--restart-condition", "none"), "none")]
 )
-def test_a_job_restarts_on_failure_unless_told_otherwise(
-    mode: str, said: tuple[str, ...], condition: str
-) -> None:
+def test_a_job_restarts_on_failure_by_default(mode: str, said: tuple[str, ...], condition: str) -> None:
     words = ["--mode", mode, *said, "--restart-delay", "1s", "busybox"]
     given = service.get_command(click.Context(service), "create").make_context("create", words).params
     assert apply(ServiceSpec(), given, {}).task.restart.condition == condition
@@ -809,7 +809,7 @@ def test_a_job_restarts_on_failure_unless_told_otherwise(
     ("crashes", "text"),
     [(0, '"restarts in 5 s"'), (1, '"restarts in 5 s"'), (4, '"restarts in 5 s, after 4 failures in a row"')],
 )
-def test_ps_says_how_long_a_crash_loop_is_held_back(crashes: int, text: str) -> None:
+def test_ps_shows_the_restart_delay_of_a_crash_loop(crashes: int, text: str) -> None:
     status = TaskStatus(state=TaskState.READY)
     held = Task(id="t", service_id="s", service_name="web", slot=1, not_before=105.0, status=status)
     held = replace(held, backoff=crashes, desired_state=TaskState.READY)
@@ -819,14 +819,14 @@ def test_ps_says_how_long_a_crash_loop_is_held_back(crashes: int, text: str) -> 
     assert not row["Error"]
 
 
-def test_events_of_the_past_come_to_an_end(swarm: CliManager) -> None:
-    """Whether or not anything happens after the time that was named."""
+def test_events_with_a_past_until_time_exits(swarm: CliManager) -> None:
+    """It exits whether or not another event happens after that time."""
     swarm("secret", "create", "s", "-", input="x")
     lines = swarm("events", "--since", "1h", "--until", "0s").stdout.splitlines()
     assert [line.split()[1:3] for line in lines if "name=s" in line] == [["secret", "create"]]
 
 
-def test_logs_of_several_and_of_what_matches(swarm: CliManager) -> None:
+def test_logs_of_several_services_and_with_grep(swarm: CliManager) -> None:
     for name in ("web", "web10"):
         swarm("service", "create", "-d", "--name", name, "nginx")
     swarm.played.logs = [
@@ -850,9 +850,7 @@ def test_logs_of_several_and_of_what_matches(swarm: CliManager) -> None:
         (["sevice", "ls"], "Did you mean 'service'?"),
     ],
 )
-def test_who_types_another_command_is_told_the_right_one(
-    swarm: CliManager, words: list[str], answer: str
-) -> None:
+def test_a_mistaken_command_gets_a_suggestion(swarm: CliManager, words: list[str], answer: str) -> None:
     assert answer in swarm(*words, code=2).stderr
 
 
@@ -862,7 +860,7 @@ def test_help_is_a_command_too(capsys: pytest.CaptureFixture[str]) -> None:
     assert first == second != ""
 
 
-def test_events_of_tasks_tell_how_they_ended() -> None:
+def test_task_events_show_the_exit_reason() -> None:
     status = TaskStatus(state=TaskState.FAILED, exit_code=3, err="task: non-zero exit (3)")
     task = Task(id="t1", node_id="n1", status=status)
     event = EventMessage(action="update", kind="task", id="t1", name="web.1", object=ObjectBox(task=task))
@@ -871,7 +869,7 @@ def test_events_of_tasks_tell_how_they_ended() -> None:
     )
 
 
-def test_events_of_nodes_tell_how_they_are() -> None:
+def test_node_events_show_the_state() -> None:
     node = Node(id="n1", status=NodeStatus(state=NodeState.DOWN), spec=NodeSpec(availability="drain"))
     event = EventMessage(action="update", kind="node", id="n1", name="m1", object=ObjectBox(node=node))
     assert line(event).endswith("node update n1 (name=m1, state=down, availability=drain, role=worker)")
@@ -879,7 +877,7 @@ def test_events_of_nodes_tell_how_they_are() -> None:
 
 @pytest.mark.parametrize("command", [("volume", "prune"), ("system", "prune", "--volumes")])
 @pytest.mark.parametrize(("chosen", "kept"), [("label!=dear", "dear"), ("label=dear", "plain")])
-def test_a_prune_keeps_the_volumes_that_its_filter_spares(swarm, command, chosen, kept):
+def test_prune_keeps_the_volumes_that_its_filter_excludes(swarm, command, chosen, kept):
     nothing = {"deleted": [], "reclaimed": 0}
     listed = [{"Name": "dear", "Labels": {"dear": ""}}, {"Name": "plain", "Labels": {}}]
     listed = [{**row, "Anonymous": True} for row in listed]
@@ -889,7 +887,7 @@ def test_a_prune_keeps_the_volumes_that_its_filter_spares(swarm, command, chosen
     assert (asked["keep"], asked["only"]) == ([kept], list({"dear", "plain"} - {kept}))
 
 
-def test_events_of_the_past_are_told_however_slowly_they_come(swarm, monkeypatch):
+def test_past_events_are_printed_even_if_they_arrive_slowly(swarm, monkeypatch):
     swarm("network", "create", "first")
     swarm("network", "create", "earlier")
     monkeypatch.setattr("pyswarm.client.QUIET", 0.0)
@@ -897,7 +895,7 @@ def test_events_of_the_past_are_told_however_slowly_they_come(swarm, monkeypatch
     assert "name=earlier" in swarm("events", "--since", "10m", "--until", "0s").stdout
 
 
-def test_a_prune_tells_what_the_managers_refuse(swarm, monkeypatch):
+def test_prune_reports_removals_that_the_managers_refuse(swarm, monkeypatch):
     async def refuse(*arguments):
         raise Conflict("volume old is in use by now")
 
@@ -910,7 +908,9 @@ def test_a_prune_tells_what_the_managers_refuse(swarm, monkeypatch):
 @pytest.mark.parametrize(
     "before", [(), ("-u", "me"), ("-qu", "me"), ("-ume",), ("--user", "me"), ("--user=me",)]
 )
-def test_a_containers_own_flags_reach_it_as_typed(swarm: CliManager, before: tuple[str, ...]) -> None:
+def test_flags_after_the_image_are_passed_to_the_container(
+    swarm: CliManager, before: tuple[str, ...]
+) -> None:
     own = ("app", "--quiet=false", "--init=true")
     swarm("service", "create", "-d", *before, "--tty=true", "nginx", *own)
     (container,) = swarm.objects(lambda view: [each.spec.task.container for each in view.services()])
@@ -918,7 +918,7 @@ def test_a_containers_own_flags_reach_it_as_typed(swarm: CliManager, before: tup
 
 
 @pytest.mark.parametrize("level", ["warning", "warn"])
-def test_a_trace_is_as_grave_as_the_line_before_it(swarm: CliManager, level: str) -> None:
+def test_a_stack_trace_has_the_level_of_the_line_before_it(swarm: CliManager, level: str) -> None:
     trace = ["ERROR no", "Traceback (most recent call last):", '  File "a.py", line 1', "KeyError: 1"]
     said = [("a", trace[0]), ("b", "  of another task"), *(("a", each) for each in trace[1:])]
     said += [("a", each) for each in ("GET /", "  of that", "INFO yes", "  of this")]
@@ -929,7 +929,7 @@ def test_a_trace_is_as_grave_as_the_line_before_it(swarm: CliManager, level: str
 
 
 @pytest.mark.parametrize("command", ["compose check -f {}", "compose -f {} up", "stack deploy -c {} shop"])
-def test_an_unknown_key_and_a_bad_constraint_are_told_in_one_go(
+def test_an_unknown_key_and_a_bad_constraint_are_reported_together(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str
 ) -> None:
     file = tmp_path / "compose.yml"

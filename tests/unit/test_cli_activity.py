@@ -13,7 +13,7 @@ from cli.output.activity import Activity, activity
 from pyswarm.clock import SystemClock
 
 
-def test_the_current_step_its_last_line_and_the_time() -> None:
+def test_the_display_shows_the_current_step_its_last_line_and_the_time() -> None:
     state = Activity("Building web")
     for line in ("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
         state.see(line)

@@ -80,7 +80,7 @@ def specs(project: Project) -> StackSpecs:
 # ------------------------------------------------------------------------------------------- decisions
 
 
-def test_services_and_what_they_need(project: Project) -> None:
+def test_selecting_services_includes_their_dependencies(project: Project) -> None:
     assert compose_local.closure(project, ["task"]) == {"db", "web", "task"}
     assert compose_local.closure(project, ["db"]) == {"db"}
     assert compose_local.dependents(project, ["db"]) == {"db", "web"}
@@ -129,7 +129,7 @@ def test_restart(tmp_path: Path, said: str, condition: str) -> None:
     assert found.services[0].task.restart.condition == condition
 
 
-def test_a_part_of_the_project_waits_for_nothing_that_is_left_out(specs: StackSpecs) -> None:
+def test_dependencies_on_unselected_services_are_dropped(specs: StackSpecs) -> None:
     (web,) = compose_local.only(specs, ["web"]).services
     assert web.depends_on == ()
     assert [d.service for d in compose_local.only(specs, ["web", "db"]).services[1].depends_on] == ["shop_db"]
@@ -150,7 +150,7 @@ def test_scale_stop_and_start(project: Project, specs: StackSpecs) -> None:
             compose_local.parse_scales([text])
 
 
-def test_two_containers_cannot_have_one_port(project: Project, specs: StackSpecs) -> None:
+def test_two_containers_cannot_publish_the_same_port(project: Project, specs: StackSpecs) -> None:
     local = compose_local.localized(specs, project, "n")
     compose_local.check_ports(local)
     assert local.services[0].update is not None
@@ -159,7 +159,7 @@ def test_two_containers_cannot_have_one_port(project: Project, specs: StackSpecs
         compose_local.check_ports(compose_local.scaled(local, {"db": 2}))
 
 
-def test_a_one_off(project: Project, specs: StackSpecs) -> None:
+def test_the_spec_of_a_one_off_container(project: Project, specs: StackSpecs) -> None:
     web = compose_local.localized(specs, project, "n").services[2]
     what = compose_local.OneOff(
         name="shop-web-run-1",
@@ -230,7 +230,7 @@ def test_a_slots_container_is_its_newest_task(project: Project, specs: StackSpec
     ]
 
 
-def test_how_far_services_are(project: Project, specs: StackSpecs) -> None:
+def test_progress_counts_done_waiting_and_failed_containers(project: Project, specs: StackSpecs) -> None:
     web = _service("web", specs, project)
     up = _task(web, 1, TaskState.RUNNING)
     starting = _task(web, 2, TaskState.STARTING, started_at=5.0)
@@ -243,7 +243,7 @@ def test_how_far_services_are(project: Project, specs: StackSpecs) -> None:
     surplus = replace(_task(web, 3, TaskState.RUNNING), desired_state=TaskState.REMOVE)
     found = compose_wait.standing([web], [up, starting, surplus], healthy=False, now=100.0)
     assert found.waiting == ("shop-web-3: stopping",)
-    # a task of the spec before this one does not count
+    # a task of the previous spec does not count
     found = compose_wait.standing(
         [replace(web, spec_version=2)],
         [replace(up, spec=replace(up.spec, runtime="x"))],
@@ -267,7 +267,7 @@ def test_how_far_services_are(project: Project, specs: StackSpecs) -> None:
     assert found.failed == ("container shop-web-2 exited (3)",)
 
 
-def test_what_is_waited_for_and_will_not_come(project: Project, specs: StackSpecs) -> None:
+def test_a_dependency_that_has_failed_blocks_its_dependents(project: Project, specs: StackSpecs) -> None:
     db, web = _service("db", specs, project), _service("web", specs, project)
     db = replace(
         db, spec=replace(db.spec, task=replace(db.spec.task, restart=RestartPolicy(condition="none")))
@@ -282,7 +282,7 @@ def test_what_is_waited_for_and_will_not_come(project: Project, specs: StackSpec
     assert compose_wait.blocked([db, web], [dead]) == [], "the managers go by the policy of now"
 
 
-def test_nobody_waits_for_what_has_become_unhealthy(project: Project, specs: StackSpecs) -> None:
+def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpecs) -> None:
     db, web = _service("db", specs, project), _service("web", specs, project)
     needs = (Dependency(service=db.spec.name, condition="service_healthy"),)
     web = replace(web, spec=replace(web.spec, depends_on=needs))
@@ -296,7 +296,7 @@ def test_nobody_waits_for_what_has_become_unhealthy(project: Project, specs: Sta
     assert compose_wait.unhealthy([db], tasks, (), [db.id]) == ["container shop-db-1 is unhealthy"]
 
 
-def test_nobody_waits_for_what_fails_each_time(project: Project, specs: StackSpecs) -> None:
+def test_a_crash_loop_ends_the_wait(project: Project, specs: StackSpecs) -> None:
     db = _service("db", specs, project)
     former = _task(db, 1, TaskState.FAILED, 1.0)
     again = replace(_task(db, 1, TaskState.READY, 2.0), not_before=200.0, backoff=5)
@@ -305,7 +305,7 @@ def test_nobody_waits_for_what_fails_each_time(project: Project, specs: StackSpe
     assert compose_wait.failure_heading([replace(again, backoff=2), former], 100.0) == ""
 
 
-def test_volumes_without_a_name_stay_with_their_service(project: Project, specs: StackSpecs) -> None:
+def test_anonymous_volumes_stay_with_their_service(project: Project, specs: StackSpecs) -> None:
     bare = _service("db", specs, project).spec
     mounts = (*bare.task.container.mounts, Mount(target="/cache"), Mount(source="own", target="/own"))
     bare = replace(bare, task=replace(bare.task, container=replace(bare.task.container, mounts=mounts)))
@@ -327,7 +327,7 @@ def test_volumes_without_a_name_stay_with_their_service(project: Project, specs:
     assert with_names(bare, bare, ["/data/"]) == bare, "a container from before they had names stays"
 
 
-def test_services_that_up_begins_anew(project: Project, specs: StackSpecs) -> None:
+def test_up_restarts_services_whose_containers_have_exited(project: Project, specs: StackSpecs) -> None:
     web, db = _service("web", specs, project), _service("db", specs, project)
     done = _task(web, 1, TaskState.COMPLETE, exit_code=0, started_at=1.0)
     assert compose_state.ended(web, [done])
@@ -360,7 +360,7 @@ def test_which_side_of_cp_is_the_container() -> None:
 
 
 def _tar(entries: Mapping[str, bytes | str]) -> tarfile.TarFile:
-    """Files; a text is a symbolic link's target."""
+    """Return a tar archive of the files. A string value is the target of a symbolic link."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar:
         for name, data in entries.items():
@@ -375,7 +375,7 @@ def _tar(entries: Mapping[str, bytes | str]) -> tarfile.TarFile:
     return tarfile.open(fileobj=file)
 
 
-def test_what_a_container_sends_stays_where_it_is_meant(tmp_path: Path) -> None:
+def test_cp_from_a_container_writes_only_inside_the_destination(tmp_path: Path) -> None:
     place = tmp_path / "to"
     place.mkdir()
     compose_copy.extract(_tar({"etc/a": b"1", "etc/b/c": b"2"}), "etc", place)
@@ -418,7 +418,7 @@ services:
 """
 
 
-def test_what_changes_ask_for(tmp_path: Path) -> None:
+def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
     rules = compose_watch.rules(project_of(WATCH, tmp_path))
 
     def plan(*paths: str) -> list[compose_watch.Work]:
@@ -444,13 +444,13 @@ def test_what_changes_ask_for(tmp_path: Path) -> None:
         ("{action: sync+exec, path: ., target: /a}", "needs exec.command"),
     ],
 )
-def test_rules_that_cannot_work(tmp_path: Path, rule: str, text: str) -> None:
+def test_invalid_watch_rules_are_refused(tmp_path: Path, rule: str, text: str) -> None:
     project = project_of(f"name: p\nservices: {{a: {{image: x, develop: {{watch: [{rule}]}}}}}}\n", tmp_path)
     with pytest.raises(Invalid, match=text):
         compose_watch.rules(project)
 
 
-async def test_the_tree_tells_of_files_in_new_directories(tmp_path: Path) -> None:
+async def test_watch_reports_files_in_new_directories(tmp_path: Path) -> None:
     tree = compose_watch.Tree([str(tmp_path)])
     try:
         (tmp_path / "a" / "b").mkdir(parents=True)
@@ -485,7 +485,7 @@ def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManage
 
 
 def _run_everything(swarm: CliManager) -> None:
-    """Every task runs from now on, until every wanted one does."""
+    """Report tasks as running until all desired tasks are."""
     end = time.monotonic() + 20
     tasks: list[Task] = []
     while time.monotonic() < end:
@@ -522,7 +522,7 @@ def _up(swarm: CliManager) -> None:
     assert "Network shop_default  Created" in result.stderr
     assert "Container shop-web-1  Creating" in result.stderr
     assert swarm.objects(lambda view: len(list(view.tasks()))) == 0
-    # what `up` does but for the wait, which no agent would end
+    # does what `up` does, without the wait: no agent would ever start the tasks
     import threading
 
     runner = threading.Thread(target=_run_everything, args=(swarm,))
@@ -601,7 +601,9 @@ def test_projects_are_known_by_name_without_their_files(swarm: CliManager, tmp_p
         (["watch"], "none of the selected services is configured for watch"),
     ],
 )
-def test_what_is_refused_is_named(swarm: CliManager, arguments: list[str], text: str) -> None:
+def test_unsupported_commands_and_flags_are_refused_with_a_reason(
+    swarm: CliManager, arguments: list[str], text: str
+) -> None:
     assert text in swarm("compose", *arguments, code=1).stderr
 
 
@@ -625,7 +627,7 @@ def test_dry_run_of_up_changes_nothing(swarm: CliManager) -> None:
     assert swarm.objects(lambda view: len(list(view.services()))) == 0
 
 
-def test_check_with_strict_fails_on_what_converting_warns_of(
+def test_check_with_strict_fails_on_conversion_warnings(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "compose.yml"
@@ -635,7 +637,7 @@ def test_check_with_strict_fails_on_what_converting_warns_of(
     assert "external_links" in capfd.readouterr().err
 
 
-async def test_the_end_of_the_grace_period_is_not_slept_through(
+async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
     swarm: CliManager, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await asyncio.to_thread(_up, swarm)
@@ -654,7 +656,7 @@ async def test_the_end_of_the_grace_period_is_not_slept_through(
             await killed.wait()
 
 
-def test_what_is_not_recreated_is_started_all_the_same(swarm: CliManager) -> None:
+def test_services_that_are_not_recreated_are_still_started(swarm: CliManager) -> None:
     swarm("compose", "create")
     swarm(
         "compose", "up", "--no-recreate", "--wait", "--wait-timeout", "1", code=None
@@ -662,13 +664,13 @@ def test_what_is_not_recreated_is_started_all_the_same(swarm: CliManager) -> Non
     assert swarm.objects(lambda view: [each.spec.stopped for each in view.services()]) == [False] * 3
 
 
-def test_what_is_needed_restarts_first_and_stops_last(swarm: CliManager) -> None:
+def test_dependencies_restart_first_and_stop_last(swarm: CliManager) -> None:
     swarm("compose", "create")
     for command, order in (("restart", ["db", "web", "task"]), ("stop", ["task", "web", "db"])):
         lines = swarm("compose", command, "--dry-run").stderr.splitlines()
         assert [line.split()[-2] for line in lines] == order
 
 
-def test_events_end_though_nothing_happens(swarm: CliManager) -> None:
+def test_events_with_until_exits_without_new_events(swarm: CliManager) -> None:
     _up(swarm)
     assert swarm("compose", "events", "--since", "1h", "--until", "0s").stdout.count("container start") == 4

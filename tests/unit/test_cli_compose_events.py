@@ -8,7 +8,7 @@ from cli.compose.ps import moment
 from pyswarm.objects import Task, TaskState, TaskStatus
 
 
-def test_a_container_is_paused_and_goes_on() -> None:
+def test_start_pause_unpause_and_die_events() -> None:
     runs = Task(id="t1", status=TaskStatus(state=TaskState.RUNNING, started_at=1.0))
     paused = replace(runs, status=replace(runs.status, paused=True))
     ended = replace(runs, status=replace(runs.status, state=TaskState.COMPLETE))

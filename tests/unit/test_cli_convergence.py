@@ -54,7 +54,7 @@ def assess(
 
 
 def moved(node: str, state: NodeState = NodeState.READY, availability: Any = "active") -> dict[str, Node]:
-    """The nodes, with one of them in another state."""
+    """Return the nodes, with one of them changed to another state."""
     changed = replace(NODES[node], status=NodeStatus(state=state), spec=NodeSpec(availability=availability))
     return {**NODES, node: changed}
 
@@ -111,8 +111,8 @@ def test_all_slots_run() -> None:
 
 
 @pytest.mark.parametrize("mode", [ServiceMode(replicas=1), ServiceMode(kind="global")])
-def test_the_reason_stays_while_the_next_task_is_held_back(mode: ServiceMode) -> None:
-    """A task that was rejected before its delay was over has no successor until then."""
+def test_the_reason_is_kept_while_the_next_task_waits_for_its_restart_delay(mode: ServiceMode) -> None:
+    """A task that was rejected during its restart delay gets no replacement until the delay is over."""
     known = service(mode)
     slot, node = (1, "") if mode.kind == "replicated" else (0, "n1")
     rejected = task(
@@ -137,7 +137,7 @@ def test_waiting_for_a_dependency_is_the_reason() -> None:
     assert found.lagging[0].reason == "waiting for db (healthy)"
 
 
-def test_a_crash_loop_says_why() -> None:
+def test_a_crash_loop_reports_the_previous_failure() -> None:
     tasks = [
         task(1, RUNNING),
         task(2, TaskState.READY),
@@ -161,10 +161,12 @@ def test_a_failure_of_an_earlier_version_is_not_the_reason() -> None:
         (TaskState.REJECTED, 3, 20, ""),
         (FAILED, 5, 80, "repair"),
         (FAILED, 4, 40, ""),
-        (FAILED, 5, -1, ""),  # it is being tried
+        (FAILED, 5, -1, ""),  # another attempt is in progress
     ],
 )
-def test_what_fails_each_time_needs_a_repair(ended: TaskState, crashes: int, pause: int, needs: str) -> None:
+def test_a_task_that_fails_on_every_start_needs_a_fix(
+    ended: TaskState, crashes: int, pause: int, needs: str
+) -> None:
     tasks = [
         task(1, RUNNING),
         task(2, TaskState.READY, not_before=100.0 + pause, backoff=crashes),
@@ -173,7 +175,7 @@ def test_what_fails_each_time_needs_a_repair(ended: TaskState, crashes: int, pau
     assert assess(service(), tasks, 100.0).lagging[0].needs == needs
 
 
-def test_where_nothing_is_redrawn_a_countdown_is_one_line() -> None:
+def test_without_a_terminal_a_countdown_is_printed_once() -> None:
     out = StringIO()
     view = _Lines(out)
     tasks = [task(1, RUNNING), task(2, TaskState.READY, not_before=110.0, backoff=3)]
@@ -215,7 +217,7 @@ def test_scaling_down_waits_for_the_surplus() -> None:
     assert assess(service(), tasks, 100.0).verdict == "going"
 
 
-def test_updates() -> None:
+def test_the_update_state_decides_the_verdict() -> None:
     tasks = [task(1, RUNNING), task(2, RUNNING)]
 
     def during(state: Any, **more: Any) -> Progress:
@@ -273,7 +275,7 @@ def test_global_services() -> None:
         {"placement": Placement(max_replicas=5)},
     ],
 )
-def test_what_replaces_no_task_is_not_waited_for(change: dict[str, Any]) -> None:
+def test_a_change_that_replaces_no_task_is_not_waited_for(change: dict[str, Any]) -> None:
     before = service()
     tasks = [
         replace(
@@ -285,7 +287,7 @@ def test_what_replaces_no_task_is_not_waited_for(change: dict[str, Any]) -> None
     assert verdict(assess(replace(before, spec=spec, spec_version=2), tasks, 100.0)) == ("stable", 2, 2)
 
 
-def test_a_dead_node_holds_nobody_up() -> None:
+def test_tasks_on_a_down_node_are_not_waited_for() -> None:
     everywhere = service(ServiceMode(kind="global"))
     new, old = task(0, RUNNING, node="n1"), task(0, RUNNING, TaskState.SHUTDOWN, node="n2", age=9)
     found = assess(everywhere, [new, old], 100.0, moved("n2", NodeState.DOWN))
@@ -297,7 +299,7 @@ def test_a_dead_node_holds_nobody_up() -> None:
     assert assess(service(), tasks, 100.0, moved("n2", NodeState.DOWN)).verdict == "stable"
 
 
-def test_a_paused_node_keeps_its_copy_of_a_global_service() -> None:
+def test_a_paused_node_keeps_its_task_of_a_global_service() -> None:
     everywhere = service(ServiceMode(kind="global"), spec_version=2)
     spec = replace(everywhere.spec, task=TaskSpec(container=ContainerSpec(image="b")))
     changed = replace(everywhere, spec=spec)
@@ -308,7 +310,7 @@ def test_a_paused_node_keeps_its_copy_of_a_global_service() -> None:
     assert assess(changed, tasks, 100.0).verdict == "going"
 
 
-def test_a_stopped_service_is_done_when_nothing_of_it_is_left() -> None:
+def test_a_stopped_service_has_converged_when_all_its_tasks_have_stopped() -> None:
     stopped = service()
     stopped = replace(stopped, spec=replace(stopped.spec, stopped=True))
     assert assess(stopped, [task(1, RUNNING, TaskState.SHUTDOWN, node="n1")], 100.0).verdict == "going"
@@ -344,13 +346,13 @@ def test_no_replicas_is_converged_at_once() -> None:
     assert verdict(assess(service(ServiceMode(replicas=0)), [], 100.0)) == ("stable", 0, 0)
 
 
-def test_the_monitor_is_the_updates() -> None:
+def test_the_monitor_period_comes_from_the_update_config() -> None:
     assert monitor(service()) == 5.0
     spec = ServiceSpec(name="web", update=UpdateConfig(monitor=0.5))
     assert monitor(Service(id="s", spec=spec)) == 0.5
 
 
-def test_what_is_drawn() -> None:
+def test_progress_bars() -> None:
     found = assess(service(), [task(1, RUNNING), task(2, TaskState.STARTING, message="pulling")], 100.0)
     assert block([found], 0.0, 80, 10) == [
         "web  [===============>              ] 1/2 running",
@@ -363,7 +365,7 @@ def test_what_is_drawn() -> None:
 
 
 class _NewLeader:
-    """Managers whose stream of events breaks once: what they have before, and after."""
+    """Managers whose event stream breaks once. They have one state before the break and another after it."""
 
     def __init__(self, *snapshots: Sequence[Service | Task]) -> None:
         self._snapshots = list(snapshots)
@@ -377,7 +379,7 @@ class _NewLeader:
         await asyncio.Event().wait()
 
 
-async def test_what_was_removed_while_no_manager_answered_is_not_waited_for() -> None:
+async def test_a_service_removed_during_a_leader_change_ends_the_wait() -> None:
     web, wait = service(), Wait(services=["s"], timeout=3)
     stay = [task(slot, RUNNING, node="n1", running_since=1.0) for slot in (1, 2)]
     going = task(3, RUNNING, TaskState.REMOVE, node="n2")

@@ -20,13 +20,13 @@ def left(needs: str, running: int = 1, state: str = "pending", verb: str = "runn
 @pytest.mark.parametrize(
     ("needs", "says"), [("place", FITS_NOWHERE), ("deploy", NOT_THERE), ("repair", FAILS), ("service", "")]
 )
-def test_what_somebody_has_to_change_is_not_waited_for(needs: str, says: str) -> None:
+def test_the_wait_ends_when_only_the_user_can_fix_the_problem(needs: str, says: str) -> None:
     patience = ProgressDeadline(0.0)
     assert patience.over([left(needs)], [WEB], STANDSTILL - 1) == ""
     assert patience.over([left(needs)], [WEB], STANDSTILL) == says
 
 
-def test_as_long_as_something_is_on_its_way_there_is_hope() -> None:
+def test_the_wait_continues_while_any_task_can_still_start() -> None:
     patience = ProgressDeadline(0.0)
     assert patience.over([left("place"), left("")], [WEB], 40.0) == ""
     assert patience.over([left("place")], [WEB], 60.0) == ""
@@ -40,6 +40,6 @@ def test_a_crash_loop_is_no_progress() -> None:
     assert "100 s" in patience.over([left("", running=1)], [WEB], 110.0)
 
 
-def test_a_job_may_take_as_long_as_it_takes() -> None:
+def test_a_running_job_has_no_deadline() -> None:
     patience = ProgressDeadline(0.0)
     assert patience.over([left("", state="running", verb="completed")], [WEB], 1_000.0) == ""

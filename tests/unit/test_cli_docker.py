@@ -26,7 +26,7 @@ RECORDED: dict[str, Any] = json.loads(docker_engine.GOLDEN.read_text())
 
 
 def steady(text: str) -> str:
-    """Without what differs from run to run: revisions, and times that are told in relation to now."""
+    """Return the text without the parts that differ between runs: versions and relative times."""
     text = re.sub(r'"Index": \d+', '"Index": N', text)
     text = re.sub(r"((?:Created|Updated) at:\s+)\d.*", r"\1T", text)
     return re.sub(r'"(StartedAt|CompletedAt)": "[^"]*"', r'"\1": T', text)
@@ -57,7 +57,7 @@ def _untyped(text: str) -> str:
 
 
 def _spec(arguments: Sequence[str], base: ServiceSpec) -> dict[str, Any]:
-    """The spec that these arguments of create or update make, as the Engine API has it."""
+    """Return the spec that these arguments of `service create` or `update` produce, in the Engine API's format."""
     command = service.get_command(click.Context(service), "update" if base.name else "create")
     assert command is not None
     words = [*arguments, *(["web"] if base.name else [])]
@@ -67,7 +67,7 @@ def _spec(arguments: Sequence[str], base: ServiceSpec) -> dict[str, Any]:
 
 
 def _sorted(body: Any) -> ServiceSpec:
-    """A spec from the Engine API with the lists sorted whose order docker's client does not keep."""
+    """Return an Engine API spec with sorted lists wherever Docker's client does not preserve the order."""
     spec = replace(structs.service_spec(body), name="")
     container = spec.task.container
     container = replace(
@@ -82,11 +82,11 @@ def _sorted(body: Any) -> ServiceSpec:
 
 
 @pytest.mark.parametrize("name", list(CREATES))
-def test_create_asks_for_what_docker_asks_for(name: str) -> None:
+def test_create_sends_the_same_spec_as_docker(name: str) -> None:
     assert _sorted(_spec(CREATES[name], BLANK)) == _sorted(RECORDED["creates"][name])
 
 
 @pytest.mark.parametrize("name", list(UPDATES))
-def test_update_asks_for_what_docker_asks_for(name: str) -> None:
+def test_update_sends_the_same_spec_as_docker(name: str) -> None:
     web = next(o for o in docker_engine.world(0.0) if isinstance(o, Service) and o.spec.name == "web")
     assert _sorted(_spec(UPDATES[name], web.spec)) == _sorted(RECORDED["updates"][name])

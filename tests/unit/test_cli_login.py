@@ -1,4 +1,4 @@
-"""`login` against registries that ask for a password, or for a token from elsewhere."""
+"""`login` against registries with basic authentication and with bearer tokens."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ GOOD = "Basic " + base64.b64encode(b"me:right").decode()
 
 
 class Registry(BaseHTTPRequestHandler):
-    """/v2/ wants the password itself; with `bearer`, a token that /token gives for it."""
+    """A registry whose /v2/ requires the password or, with `bearer`, a token that /token issues for the password."""
 
     bearer = False
 
@@ -84,7 +84,7 @@ def test_a_wrong_password_is_not_kept(registry: str) -> None:
     assert credentials.find(registry) == credentials.Login()
 
 
-def test_no_registry_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unreachable_registry_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     result = pyswarm("login", "-u", "me", "-p", "x", "127.0.0.1:1")
     assert result.exit_code == 1
@@ -93,7 +93,7 @@ def test_no_registry_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
     assert "Must provide --username" in pyswarm("login", "--password-stdin", "x").stderr
 
 
-def test_nobody_is_asked_without_a_terminal(registry: str) -> None:
+def test_login_does_not_prompt_without_a_terminal(registry: str) -> None:
     for given in ((), ("-u", "me")):
         result = pyswarm("login", *given, registry)
         assert result.exit_code == 1

@@ -63,7 +63,7 @@ def pyswarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CliManager]:
 
 
 @pytest.mark.parametrize(("line", "cause", "way"), MISTAKES, ids=[line for line, _, _ in MISTAKES])
-def test_the_answer_names_the_cause_and_a_way_out(
+def test_the_error_names_the_cause_and_a_fix(
     pyswarm: CliManager, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str, cause: str, way: str
 ) -> None:
     monkeypatch.chdir(tmp_path)

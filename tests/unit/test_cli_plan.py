@@ -67,7 +67,7 @@ def test_a_retry_shows_in_the_plan_and_the_deploy(swarm, tmp_path):
     assert swarm.objects(lambda view: len(list(view.tasks()))) == 2
 
 
-def test_a_bound_project_file_gets_a_warning(swarm, tmp_path):
+def test_a_bind_mounted_project_file_gets_a_warning(swarm, tmp_path):
     (tmp_path / "proxy.conf").touch()
     (tmp_path / "compose.yml").write_text(
         "services: {web: {image: app, volumes: ['./proxy.conf:/etc/p.conf']}}"

@@ -1,4 +1,4 @@
-"""`ca`, `unlock` and `unlock-key` on the command line, with a manager whose authority is real."""
+"""`ca`, `unlock` and `unlock-key` on the command line, against a manager with a real CA."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ AUTHORITY = Authority(Sealer(new_key()), SystemClock())
 
 @pytest.fixture
 def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManager]:
-    """One node, which is down: a rotation begins, and waits for it."""
+    """A cluster whose only node is down, so that a rotation starts and then waits for the node."""
     monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path / "config"))
     made = cli_manager._facts(NODE)  # pyright: ignore[reportPrivateUsage]
 
@@ -60,7 +60,7 @@ def cluster(swarm: CliManager) -> Cluster:
     return found
 
 
-def test_the_root_is_shown_and_replaced(swarm: CliManager, tmp_path: Path) -> None:
+def test_the_root_ca_is_shown_and_rotated(swarm: CliManager, tmp_path: Path) -> None:
     assert swarm("ca").stdout == swarm("swarm", "ca").stdout == cluster(swarm).root_ca.cert
     own = pki.create_root(time.time())
     (tmp_path / "cert").write_bytes(own.cert)
