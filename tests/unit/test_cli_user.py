@@ -1,4 +1,4 @@
-"""`pyswarm user`, and a context of a user."""
+"""`pyswarm user`, and contexts that are exported for a user."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def swarm(tmp_path):
         yield manager
 
 
-def test_users_are_made_changed_listed_and_removed(swarm, tmp_path):
+def test_users_are_created_changed_listed_and_removed(swarm, tmp_path):
     assert swarm("user", "create", "ann").stdout == "ann\n"
     given = ("--role", "viewer", "--role", "operator=shop,blog", "--password-stdin")
     swarm("user", "create", "bob", *given, input="correct horse battery\n")
@@ -44,11 +44,11 @@ def test_users_are_made_changed_listed_and_removed(swarm, tmp_path):
 
 
 @pytest.mark.parametrize("text", ["boss", "operator=", "operator=shop,", "=shop", ""])
-def test_what_is_no_role(text):
+def test_invalid_roles_are_refused(text):
     with pytest.raises(Invalid, match="role"):
         grants([text])
 
 
-def test_roles_are_read_as_they_are_shown():
+def test_formatted_roles_parse_back_unchanged():
     given = (Grant(role="operator", stack="a"), Grant(role="operator", stack="b"), Grant())
     assert grants(written(given).split()) == given

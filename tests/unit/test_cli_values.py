@@ -95,7 +95,7 @@ BAD_WORDS: list[tuple[Any, str, str]] = [
 
 
 @pytest.mark.parametrize(("read", "text", "message"), BAD_WORDS, ids=[word for _, word, _ in BAD_WORDS])
-def test_bad_words(read: Any, text: str, message: str) -> None:
+def test_invalid_values_are_refused_with_a_message(read: Any, text: str, message: str) -> None:
     with pytest.raises(Invalid, match=message):
         read(text)
 
@@ -114,7 +114,7 @@ def test_networks() -> None:
     )
 
 
-def test_references() -> None:
+def test_secret_and_config_references() -> None:
     short, long = values.references(["a", "source=b,target=/x,uid=5,gid=6,mode=0400"], "secret")
     assert (short.source_name, short.target, short.mode) == ("a", "a", 0o444)
     assert (long.source_name, long.target, long.uid, long.gid, long.mode) == ("b", "/x", "5", "6", 0o400)
@@ -135,7 +135,7 @@ def test_environment_of_files_and_flags(tmp_path: Path) -> None:
         values.environment(["=x"], [], {})
 
 
-def test_more_words() -> None:
+def test_generic_resources_filters_and_other_values() -> None:
     assert values.generic_resources(["gpu=2,ssd=1", "gpu=3"]) == (
         GenericResource(kind="gpu", value=3),
         GenericResource(kind="ssd", value=1),
@@ -173,11 +173,11 @@ def test_more_words() -> None:
         (3600 * 24 * 365 * 2, "2 years"),
     ],
 )
-def test_spans_of_time(seconds: float, text: str) -> None:
+def test_durations_are_formatted_like_dockers(seconds: float, text: str) -> None:
     assert human.duration(seconds) == text
 
 
-def test_sizes_for_people() -> None:
+def test_sizes_are_formatted_with_units() -> None:
     assert [human.decimal_size(n) for n in (0, 999, 7_800_000, 1_234_567_890)] == [
         "0B",
         "999B",
@@ -187,7 +187,7 @@ def test_sizes_for_people() -> None:
     assert [human.binary_size(n) for n in (0, 1024, 8_131_563_520)] == ["0B", "1KiB", "7.573GiB"]
 
 
-def test_states_and_cuts() -> None:
+def test_task_states_truncation_and_natural_sorting() -> None:
     assert human.current_state(TaskState.RUNNING, 40.0, 100.0) == "Running about a minute ago"
     assert human.ago(0.0, 5.0) == "N/A"
     assert human.ellipsis("abcdef", 4) == "abc…"
@@ -249,7 +249,7 @@ def test_log_lines() -> None:
     ]
 
 
-async def test_pieces_of_lines_are_put_together() -> None:
+async def test_partial_log_lines_are_joined() -> None:
     def piece(data: bytes, stream: str = "stdout", nanos: int = 1) -> LogMessage:
         return LogMessage(task_id="t", stream=stream, data=data, nanos=nanos)
 
@@ -262,7 +262,7 @@ async def test_pieces_of_lines_are_put_together() -> None:
     assert found == [(b"E\n", 1, ""), (b"abcd\n", 1, ""), (b"", 0, "w"), (b"end", 3, "")]
 
 
-def test_moments() -> None:
+def test_relative_and_absolute_times_are_parsed() -> None:
     assert moment("", 100.0) == 0.0
     assert moment("1m", 100.0) == 40.0
     assert moment("12.5", 100.0) == 12.5

@@ -44,7 +44,7 @@ def connect(manager):
     return Client.local(manager.run_dir / "pyswarm.sock")
 
 
-async def test_a_node_is_promoted_although_it_has_got_a_certificate_since_it_was_read(manager):
+async def test_a_node_can_be_promoted_after_its_certificate_changed(manager):
     async with connect(manager) as client:
         read = await client.get(Node, "n1")
         manager.note(read, certificate_serial="abc")
@@ -52,7 +52,7 @@ async def test_a_node_is_promoted_although_it_has_got_a_certificate_since_it_was
         assert (written.spec.role, written.certificate_serial) == ("manager", "abc")
 
 
-async def test_settings_are_written_although_the_root_has_changed_since_they_were_read(manager):
+async def test_settings_can_be_updated_after_the_root_ca_changed(manager):
     async with connect(manager) as client:
         read = await client.get(Cluster, "")
         manager.note(read, root_ca=replace(read.root_ca, cert="another"))
@@ -60,7 +60,7 @@ async def test_settings_are_written_although_the_root_has_changed_since_they_wer
         assert written.spec.task_history_limit == 9
 
 
-async def test_a_spec_that_somebody_else_has_written_is_not_written_over(manager):
+async def test_another_users_change_to_a_spec_is_not_overwritten(manager):
     async with connect(manager) as client:
         read = await client.get(Node, "n1")
         await client.update(read, replace(read.spec, availability="drain"))
@@ -69,7 +69,7 @@ async def test_a_spec_that_somebody_else_has_written_is_not_written_over(manager
         assert (await client.get(Node, "n1")).spec == replace(read.spec, availability="drain")
 
 
-async def test_of_two_rollbacks_from_one_reading_the_second_does_not_undo_the_first(manager):
+async def test_a_second_rollback_from_the_same_version_does_not_undo_the_first(manager):
     async with connect(manager) as client:
         read = await client.get(Service, "web")
         manager.note(read, previous_spec_version=7)
@@ -80,7 +80,7 @@ async def test_of_two_rollbacks_from_one_reading_the_second_does_not_undo_the_fi
 
 
 @pytest.mark.parametrize("send", [Client.move, Client.bind])
-async def test_a_volume_is_sent_elsewhere_unless_somebody_else_has_sent_it(manager, send):
+async def test_a_volume_move_conflicts_only_with_another_users_move(manager, send):
     async with connect(manager) as client:
         read = await client.get(Volume, "data")
         manager.note(read, copy_trouble="no room for a copy")
@@ -90,7 +90,7 @@ async def test_a_volume_is_sent_elsewhere_unless_somebody_else_has_sent_it(manag
             await send(client, read, "n3")
 
 
-async def test_an_amendment_keeps_what_others_have_written(manager):
+async def test_amend_keeps_concurrent_changes(manager):
     async with connect(manager) as client:
         read = await client.get(Service, "web")
         await client.update(read, web(v="3"), resolve_image="never")
@@ -98,7 +98,7 @@ async def test_an_amendment_keeps_what_others_have_written(manager):
         assert (written.spec.labels, written.spec.stopped) == ({"v": "3"}, True)
 
 
-async def test_a_conflict_that_is_not_about_the_version_is_told(manager):
+async def test_a_conflict_that_is_not_about_the_version_is_raised(manager):
     async with connect(manager) as client:
         read = await client.get(Node, "n1")
         manager.note(read, certificate_serial="abc")

@@ -11,7 +11,7 @@ from pyswarm.clock import in_step
 
 
 @given(st.floats(0, 1e6), st.sampled_from([1.0, 5.0, 10.0]))
-def test_chores_of_all_processes_fall_on_the_same_moments(now: float, period: float) -> None:
+def test_periodic_work_of_all_processes_is_aligned_to_the_same_times(now: float, period: float) -> None:
     with patch("pyswarm.clock.time.monotonic", return_value=now):
         pause = in_step(period)
     assert period / 5 <= pause <= period * 1.2

@@ -1,4 +1,4 @@
-"""If the leader's clock is changed, or its predecessor's was ahead, nothing waits for a wrong timestamp."""
+"""No timer waits for a wrong timestamp after the leader's clock is changed, or after a leader whose clock was ahead."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ DATA = Volume(
 
 @dataclass
 class Wall:
-    """A clock that people set."""
+    """A wall clock that the test can set."""
 
     time: float = NOON + 60
     running: float = 0.0
@@ -93,7 +93,7 @@ class Leader:
         await self.controller.submit(lambda tx: _put(tx, change))
 
     async def end(self, service: str, state: TaskState) -> None:
-        """The newest task of the service ends so."""
+        """Report that the service's newest task has ended in this state."""
         await self.put(lambda view: _in_state(newest(view, service), state))
 
 
@@ -128,7 +128,7 @@ def iteration(view: View) -> int:
 
 
 async def much_happens(leader: Leader) -> None:
-    """While the clock is ahead: a task fails, a job runs, a backup is made."""
+    """Create records while the clock is ahead: a task fails, a job runs, and a backup is made."""
     await leader.until(lambda view: iteration(view) == 1, "the job has run")
     await leader.end("hourly", TaskState.COMPLETE)
     await leader.end("web", TaskState.FAILED)
@@ -165,7 +165,7 @@ async def all_goes_on(leader: Leader, wall: Wall) -> None:
 
 
 @pytest.mark.parametrize("ahead", [HOUR, YEAR])
-async def test_a_clock_that_was_ahead_holds_nothing_up(monkeypatch: pytest.MonkeyPatch, ahead: float) -> None:
+async def test_a_clock_that_was_ahead_delays_nothing(monkeypatch: pytest.MonkeyPatch, ahead: float) -> None:
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
     wall, store = Wall(), MemoryStore()
     async with leading(store, wall) as leader:
@@ -177,7 +177,9 @@ async def test_a_clock_that_was_ahead_holds_nothing_up(monkeypatch: pytest.Monke
         await all_goes_on(leader, wall)
 
 
-async def test_a_leader_follows_one_whose_clock_was_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
     store, right, wrong = MemoryStore(), Wall(), Wall(NOON + 60 + YEAR)
     async with leading(store, right) as leader:
@@ -215,10 +217,10 @@ def _last_run(view: View) -> float:
     )
 
 
-async def test_a_node_has_not_been_down_for_longer_because_a_clock_was_set(
+async def test_setting_the_clock_does_not_trigger_an_early_failover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """One that is cut off ends its tasks by its own clock before their volumes' copies are used elsewhere."""
+    """An isolated node stops its tasks by its own clock, and must have done so before their volumes fail over."""
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
     wall = Wall()
     home = replace(NODE, status=NodeStatus(state=NodeState.DOWN, since=wall.time))

@@ -20,7 +20,7 @@ from pyswarm.errors import NotFound
 
 
 class Images:
-    """Stands for buildah, which the integration tests drive: notes what was asked."""
+    """A fake for buildah that records its calls. The integration tests use the real program."""
 
     def __init__(self) -> None:
         self.built: list[tuple[BuildImage, dict[str, bytes]]] = []
@@ -88,14 +88,16 @@ def archive(**members: bytes) -> bytes:
         ("image.build", {}, "needs 'context'"),
     ],
 )
-async def test_what_is_refused_is_an_answer(tmp_path: Path, verb: str, args: object, words: str) -> None:
+async def test_an_invalid_command_gets_an_error_reply(
+    tmp_path: Path, verb: str, args: object, words: str
+) -> None:
     commands, _ = made(tmp_path)
     (reply,) = await run(commands, verb, args)
     assert (reply.kind, reply.error_class) == ("error", "Invalid")
     assert words in reply.text
 
 
-async def test_the_class_of_an_error_goes_along(tmp_path: Path) -> None:
+async def test_an_error_reply_carries_the_error_class(tmp_path: Path) -> None:
     (reply,) = await run(made(tmp_path)[0], "image.inspect", {"name": "x"})
     assert (reply.kind, reply.error_class, reply.text) == ("error", "NotFound", "no such image: x")
 
@@ -109,7 +111,7 @@ async def test_a_pinned_image_has_its_tag_and_digest(tmp_path: Path, reference: 
     assert json.loads(reply.text)["pinned"] == f"{pinned}@sha256:" + "0" * 64
 
 
-async def test_a_context_that_follows_is_unpacked_built_and_removed(tmp_path: Path) -> None:
+async def test_a_streamed_context_is_unpacked_built_and_removed(tmp_path: Path) -> None:
     commands, images = made(tmp_path)
     data = archive(Dockerfile=b"FROM scratch", file=b"x" * 5000)
     pieces = [data[n : n + 1000] for n in range(0, len(data), 1000)]
@@ -152,6 +154,6 @@ async def test_a_member_that_would_leave_the_context_through_a_link_is_refused(
     assert not list(tmp_path.rglob("escaped"))
 
 
-async def test_what_is_no_archive_is_refused(tmp_path: Path) -> None:
+async def test_a_context_that_is_not_a_tar_archive_is_refused(tmp_path: Path) -> None:
     (reply,) = await run(made(tmp_path)[0], "image.build", {"context": "-"}, [b"nonsense"])
     assert "not a usable tar archive" in reply.text

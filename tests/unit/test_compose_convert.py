@@ -1,4 +1,4 @@
-"""Projects become specs as `docker stack deploy` makes them, and what a cluster adds."""
+"""Converting projects to specs: the same result as `docker stack deploy`, plus pyswarm's extensions."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_names_labels_networks(stack: Convert) -> None:
     assert web.rollback is None
 
 
-def test_deploy_is_complete(stack: Convert) -> None:
+def test_every_deploy_key_is_converted(stack: Convert) -> None:
     specs = stack("""
 services:
   a:
@@ -165,7 +165,7 @@ def test_modes(stack: Convert, mode: str, expected: ServiceMode, condition: str)
     assert service.task.restart.condition == condition
 
 
-def test_what_others_wait_for_runs_once(stack: Convert) -> None:
+def test_a_service_that_others_wait_to_complete_runs_once(stack: Convert) -> None:
     specs = stack("""
 services:
   api: {image: x, depends_on: {migrate: {condition: service_completed_successfully}, db: {condition: service_healthy, restart: true}, opt: {condition: service_started, required: false}}}
@@ -444,7 +444,7 @@ networks:
     assert 'driver "bridge" has no effect: an overlay network reaches every node' in messages
 
 
-def test_a_network_of_the_lan_needs_its_link(stack: Convert) -> None:
+def test_a_lan_network_needs_a_parent_interface(stack: Convert) -> None:
     service = "services: {a: {image: x, networks: [lan]}}\n"
     specs = stack(service + "networks: {lan: {driver: macvlan}}\n")
     assert ["not part of your LAN" in warning.message for warning in specs.warnings] == [True]
@@ -491,7 +491,7 @@ def test_schedules(stack: Convert, said: str) -> None:
     assert parse(said).next_after(0.0) is not None
 
 
-def test_what_is_not_supported_is_named(stack: Convert) -> None:
+def test_unsupported_attributes_cause_a_warning(stack: Convert) -> None:
     specs = stack("""
 services:
   a: {image: x, external_links: [q], volumes: ["./a:/a:z"]}
@@ -520,7 +520,7 @@ services:
         ("network_mode: 'service:b', ports: ['80:80']", "ports"),
     ],
 )
-def test_what_would_leave_a_container_without_protection_is_refused(
+def test_unsupported_attributes_that_restrict_a_container_are_refused(
     stack: Convert, said: str, path: str
 ) -> None:
     with pytest.raises(ComposeErrors) as caught:
@@ -555,14 +555,16 @@ def test_what_would_leave_a_container_without_protection_is_refused(
         ),
     ],
 )
-def test_what_the_managers_would_refuse_is_told_at_its_line(stack: Convert, text: str, expected: str) -> None:
+def test_validation_errors_of_the_managers_are_reported_at_their_line(
+    stack: Convert, text: str, expected: str
+) -> None:
     with pytest.raises(ComposeErrors) as caught:
         stack(text)
     (problem,) = caught.value.problems
     assert f"{problem.position.line} {problem.path}: {problem.message}".startswith(expected)
 
 
-def test_templates_stand_where_docker_has_them(stack: Convert) -> None:
+def test_templates_are_accepted_where_docker_accepts_them(stack: Convert) -> None:
     specs = stack("""
 services:
   a:
@@ -605,7 +607,7 @@ def test_ports_need_a_network(stack: Convert) -> None:
     assert specs.warnings[0].path == "services.a.ports"
 
 
-def test_one_address_for_many_tasks_is_warned(stack: Convert) -> None:
+def test_a_fixed_address_with_several_replicas_causes_a_warning(stack: Convert) -> None:
     specs = stack(
         "services: {a: {image: x, scale: 2, networks: {n: {ipv4_address: 10.0.0.5}}}}\nnetworks: {n: }"
     )
@@ -613,7 +615,7 @@ def test_one_address_for_many_tasks_is_warned(stack: Convert) -> None:
 
 
 @pytest.mark.parametrize("image", ["Not Valid", "UPPER", "a//b", "a:b:c", "", "a@sha256:1", "-a"])
-def test_names_of_images(stack: Convert, image: str) -> None:
+def test_invalid_image_names_are_refused(stack: Convert, image: str) -> None:
     with pytest.raises(ComposeErrors):
         stack(f"services: {{a: {{image: '{image}'}}}}")
 
@@ -621,7 +623,7 @@ def test_names_of_images(stack: Convert, image: str) -> None:
 @pytest.mark.parametrize(
     "image", ["a", "a/b:1", "REG.example:5000/a/b_c:V1", "localhost/a", "a@sha256:" + "0" * 64]
 )
-def test_good_names_of_images(stack: Convert, image: str) -> None:
+def test_valid_image_names_are_accepted(stack: Convert, image: str) -> None:
     assert _only(stack(f"services: {{a: {{image: '{image}'}}}}")).task.container.image == image
 
 
@@ -648,7 +650,7 @@ volumes: {{data: {{x-pyswarm: {}}}}}
 """
 
 
-def test_a_volume_that_outlives_its_node(stack: Convert) -> None:
+def test_volume_replication_and_backup_settings_are_converted(stack: Convert) -> None:
     said = (
         "{copies: 2, every: 1m, failover: 2m, before: psql -c checkpoint, after: [sh, -c, b], "
         "backup: {to: '/b', secret: s, every: 24h, keep: {daily: 7}}}"
@@ -672,7 +674,7 @@ def test_a_volume_that_outlives_its_node(stack: Convert) -> None:
         ("{backup: {to: /b}}", "secret"),
     ],
 )
-def test_what_is_said_of_copies_and_backups_is_checked(stack: Convert, said: str, words: str) -> None:
+def test_invalid_replication_and_backup_settings_are_refused(stack: Convert, said: str, words: str) -> None:
     with pytest.raises(ComposeErrors, match=words):
         stack(KEPT.format(said))
 
@@ -695,7 +697,9 @@ def test_what_is_said_of_copies_and_backups_is_checked(stack: Convert, said: str
         ("", "{per_node: true, backup: {to: /b, secret: s}}", "{}", "gives each node its own"),
     ],
 )
-def test_protection_that_cannot_take_effect_is_refused(stack: Convert, other, data, logs, words) -> None:
+def test_replication_and_backup_settings_without_effect_are_refused(
+    stack: Convert, other, data, logs, words
+) -> None:
     text = (
         f"services: {{db: {{image: x, volumes: [data:/data, logs:/logs]}}, other: {{image: x, {other}}}}}\n"
         f"volumes: {{data: {{x-pyswarm: {data}}}, logs: {{x-pyswarm: {logs}}}}}\n"
@@ -707,7 +711,7 @@ def test_protection_that_cannot_take_effect_is_refused(stack: Convert, other, da
         assert len(stack(text).volumes) == 2
 
 
-def test_a_service_is_built_after_those_that_it_is_built_on(stack, tmp_path):
+def test_a_service_is_built_after_its_base_images(stack, tmp_path):
     specs = stack(
         "services:\n  app: {build: {context: ., additional_contexts: {b: 'service:base'}, ssh: [default, k=key]}}\n"
         "  base: {build: ., profiles: [never]}\n"
@@ -723,14 +727,14 @@ def test_a_service_is_built_after_those_that_it_is_built_on(stack, tmp_path):
 @pytest.mark.parametrize(
     "other", ["{image: x}", "{build: {context: ., additional_contexts: {c: 'service:a'}}}"]
 )
-def test_a_base_that_cannot_be_built_first(stack, other):
+def test_a_base_service_without_a_build_is_an_error(stack, other):
     with pytest.raises(ComposeErrors, match=r'compose.yml:\d+:\d+: .*has no "build" that can run before'):
         stack(
             f"services:\n  a: {{build: {{context: ., additional_contexts: {{c: 'service:b'}}}}}}\n  b: {other}\n"
         )
 
 
-def test_a_template_that_no_node_can_carry_out_is_refused_at_its_line(stack, tmp_path):
+def test_a_template_that_cannot_be_expanded_is_refused_at_its_line(stack, tmp_path):
     text = "services:\n  w:\n    image: x\n    environment: {T: '%s'}\n"
     assert stack(text % '{{.Node.Hostname}} {{"{{"}}.Message}}').services
     with pytest.raises(ComposeErrors, match=r"compose.yml:4:.*Message.*write literal braces"):
@@ -746,7 +750,7 @@ def test_a_platform_with_a_variant_asks_for_nodes_of_its_architecture(stack: Con
 
 
 @pytest.mark.parametrize("address", ["udp://[fd00::1:514", "tcp://logs:syslog", "tcp://logs:99999"])
-def test_an_address_for_logs_that_cannot_be_read_is_refused(stack: Convert, address: str) -> None:
+def test_an_invalid_log_server_address_is_refused(stack: Convert, address: str) -> None:
     logging = f"{{driver: syslog, options: {{syslog-address: '{address}'}}}}"
     with pytest.raises(ComposeErrors, match=r"services\.a\.logging: syslog-address: .* is not an address"):
         stack(f"services: {{a: {{image: x, logging: {logging}}}}}")
@@ -759,8 +763,6 @@ def test_an_address_for_logs_that_cannot_be_read_is_refused(stack: Convert, addr
         ("{driver: macvlan, driver_opts: {parent: eth0}}", "ipam: give"),
     ],
 )
-def test_what_the_managers_refuse_of_a_network_is_told_at_its_line(
-    stack: Convert, said: str, words: str
-) -> None:
+def test_an_invalid_network_is_reported_at_its_line(stack: Convert, said: str, words: str) -> None:
     with pytest.raises(ComposeErrors, match=f"compose.yml:2:12: networks.n: {words}"):
         stack(f"services: {{a: {{image: x, networks: [n]}}}}\nnetworks: {{n: {said}}}")

@@ -61,7 +61,7 @@ def test_mistakes_have_a_line(text: str, line: int) -> None:
     assert str(caught.value).startswith(f"x.env:{line}:1: ")
 
 
-def test_raw_format_keeps_values_as_they_stand() -> None:
+def test_raw_format_keeps_values_literally() -> None:
     text = 'A="quoted"\n# c\n\n B=$SET # c\nSET\nNOT_SET\nC=\n'
     found = parse_raw(Source("x", text), ENVIRONMENT.get)
     assert found == {"A": '"quoted"', "B": "$SET # c", "SET": "set", "C": ""}
@@ -105,7 +105,7 @@ def test_malformed_templates(template: str) -> None:
         Substitution(ENVIRONMENT).fill(template)
 
 
-def test_required_variables_say_why() -> None:
+def test_a_missing_required_variable_shows_its_message() -> None:
     with pytest.raises(TemplateError, match="required variable NO is missing a value: see set"):
         Substitution(ENVIRONMENT).fill("${NO:?see $SET}")
     with pytest.raises(TemplateError, match=r"required variable EMPTY is missing a value$"):

@@ -85,7 +85,7 @@ def test_only_declared_volumes_are_deleted_and_only_with_v(tmp_path, monkeypatch
         assert deleted(manager) == expected
 
 
-def test_without_the_file_volumes_that_services_mount_as_external_stay(tmp_path, monkeypatch):
+def test_without_the_file_volumes_that_services_mount_as_external_are_kept(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with cluster(tmp_path) as manager:
         manager("compose", "-p", "shop", "down", "-v")
@@ -101,7 +101,7 @@ def test_prune_keeps_the_slot_volumes_of_a_service_without_tasks(tmp_path, repli
         assert "in use" in manager("volume", "rm", "shop_data.1", code=1).stderr
 
 
-def test_prune_names_the_volumes_first_and_deletes_no_others(tmp_path):
+def test_prune_lists_the_volumes_first_and_deletes_only_those(tmp_path):
     with cluster(tmp_path, replicas=0) as manager:
         asked = manager("volume", "prune", "--all", input="n\n").stdout
         assert "  shop_former (on " in asked
@@ -113,7 +113,7 @@ def test_prune_names_the_volumes_first_and_deletes_no_others(tmp_path):
         assert {tuple(each["only"]) for each in requests} == {("shop_former", "stray")}
 
 
-def test_a_trash_entry_comes_back_as_a_volume_of_its_node(tmp_path):
+def test_a_trash_entry_is_restored_as_a_volume_on_its_node(tmp_path):
     entry = {
         "id": "0123456789ab",
         "name": "",
@@ -135,7 +135,7 @@ def test_a_trash_entry_comes_back_as_a_volume_of_its_node(tmp_path):
         assert manager.objects(lambda view: view.by_name(Volume, "rescued")).node_id
 
 
-def test_plan_and_deploy_name_paths_whose_data_does_not_stay(tmp_path):
+def test_plan_and_deploy_warn_about_paths_whose_data_is_not_kept(tmp_path):
     file = tmp_path / "stack.yml"
     file.write_text(
         f"services: {{db: {{image: busybox, volumes: [/var/lib/db, '{tmp_path}:/a:ro', '/usr:/b']}}}}"

@@ -32,7 +32,7 @@ def _problems(directory: Path, files: Mapping[str, str | bytes], **options: obje
     return [str(problem).replace(f"{directory}/", "") for problem in caught.value.problems]
 
 
-def test_all_mistakes_at_once_with_places_and_near_misses(tmp_path: Path) -> None:
+def test_all_errors_are_reported_together_with_positions_and_suggestions(tmp_path: Path) -> None:
     text = """\
 services:
   web:
@@ -69,14 +69,14 @@ def test_the_offending_line_with_a_caret(tmp_path: Path) -> None:
     assert lines[2] == "      |     ^"
 
 
-def test_a_mistake_of_a_variable_names_it(tmp_path: Path) -> None:
+def test_an_invalid_interpolated_value_names_its_variable(tmp_path: Path) -> None:
     text = "services:\n  a:\n    image: x\n    scale: ${COUNT}\n"
     assert _problems(tmp_path, {"compose.yml": text}, environ={"COUNT": "many"}) == [
         'compose.yml:4:12: services.a.scale: "many" is not a whole number (from ${COUNT})'
     ]
 
 
-def test_places_through_include_extends_and_override(tmp_path: Path) -> None:
+def test_positions_are_kept_through_include_extends_and_override(tmp_path: Path) -> None:
     files = {
         "compose.yml": "include: [sub/inc.yml]\nservices:\n  a: {extends: {file: base.yml, service: b}}\n",
         "override.yml": "services:\n  a:\n    ports: [x]\n",
@@ -128,7 +128,7 @@ def test_byte_order_marks_and_line_ends(tmp_path: Path, data: bytes) -> None:
     assert _load(tmp_path, {"compose.yml": data}).services["a"].image == "x"
 
 
-def test_the_norway_problem_as_compose_sees_it(tmp_path: Path) -> None:
+def test_yes_and_no_stay_strings_as_in_docker_compose(tmp_path: Path) -> None:
     text = "services: {a: {image: x, environment: {N: no, Y: yes, T: true, O: on, F: off}, tty: yes}}"
     project = _load(tmp_path, {"compose.yml": text})
     expected = {"N": "no", "Y": "yes", "T": "true", "O": "on", "F": "off"}
@@ -142,7 +142,7 @@ LAUGHS = "\n".join(
     + [f"x-{n}: &x{n} [{', '.join([f'*x{n - 1}'] * 9)}]" for n in range(1, 10)]
 )
 LAUGHS_SMALL = "\n".join(LAUGHS.splitlines()[:5]) + "\nservices: {}"
-"""Some 60,000 values once the aliases are followed."""
+"""Expands to about 60,000 values when its aliases are followed."""
 HOSTILE = {
     "laughs": (LAUGHS, "contains more than 150000 values"),
     "flow": ("a: " + "[" * 900, "nested more than 64 levels"),
@@ -170,7 +170,7 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
-def test_hostile_input_is_refused_fast_and_small(tmp_path: Path, name: str) -> None:
+def test_hostile_input_is_refused_with_bounded_time_and_output(tmp_path: Path, name: str) -> None:
     text, expected = HOSTILE[name]
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     start = time.process_time()
@@ -195,7 +195,7 @@ def test_include_and_extends_cycles(tmp_path: Path) -> None:
     assert any("services extend each other: a (compose.yml) -> b" in problem for problem in problems)
 
 
-def test_missing_files_point_at_who_named_them(tmp_path: Path) -> None:
+def test_a_missing_file_is_reported_where_it_is_referenced(tmp_path: Path) -> None:
     files = {
         "compose.yml": "include: [no.yml]\nservices:\n  a: {image: x, env_file: no.env}\n"
         "  b: {extends: {file: no2.yml, service: q}}\n"
@@ -261,7 +261,7 @@ def test_standard_input(tmp_path: Path) -> None:
         load_project(["-"], project_directory=tmp_path, environ={}, stdin=lambda: "services: {a: {imag: x}}")
 
 
-def test_old_keys_say_what_to_write(tmp_path: Path) -> None:
+def test_obsolete_keys_name_their_replacement(tmp_path: Path) -> None:
     text = "services: {a: {image: x, log_driver: y, net: host}}"
     assert _problems(tmp_path, {"compose.yml": text}) == [
         'compose.yml:1:26: services.a: unknown key "log_driver": write "logging.driver"',
@@ -269,7 +269,9 @@ def test_old_keys_say_what_to_write(tmp_path: Path) -> None:
     ]
 
 
-def test_variables_around_the_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_variables_from_the_environment_and_env_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "a.env").write_text(
         "A=a\nCOMPOSE_FILE=named.yml\nCOMPOSE_PROFILES=p\nCOMPOSE_PROJECT_NAME=given\n"
@@ -305,7 +307,7 @@ def test_undefined_services_are_reported_where_they_are_named(tmp_path: Path, sa
     assert [problem.split(": ", 1)[1] for problem in problems] == [f'{path}: service "q" is not defined']
 
 
-def test_numbers_in_advice_are_as_written(tmp_path: Path) -> None:
+def test_hints_quote_numbers_as_they_were_written(tmp_path: Path) -> None:
     problems = _problems(
         tmp_path, {"compose.yml": "services: {a: {image: 1.10, hostname: 0x1F, user: 1_000}}"}
     )
@@ -346,7 +348,7 @@ def test_variables_are_listed_without_values(tmp_path: Path) -> None:
     ]
 
 
-def test_variables_can_stay_in_place(tmp_path: Path) -> None:
+def test_interpolation_can_be_turned_off(tmp_path: Path) -> None:
     (tmp_path / "a.yml").write_text(
         "services: {a: {image: 'x:${A:?}', scale: '$N', ports: ['${P}:80', '${Q}:80', '81:81'], mem_limit: '${M}', "
         "environment: {HOME: , B: '$$x'}, volumes: ['./${D}:/d'], extra_hosts: ['${H}'], restart: '$R'}}"
@@ -373,12 +375,12 @@ def test_variables_can_stay_in_place(tmp_path: Path) -> None:
         load_template([tmp_path / "c.yml"], environ={}, project_name="p")
 
 
-def test_names_of_one_letter_are_no_volumes(tmp_path: Path) -> None:
+def test_a_one_letter_volume_name_is_treated_as_a_windows_drive(tmp_path: Path) -> None:
     project = _load(tmp_path, {"compose.yml": "services: {a: {image: x, volumes: ['v:/data']}}"})
     assert "treated as a Windows drive" in project.warnings[0].message
 
 
-def test_a_pipe_that_nobody_writes_into_holds_nobody_up(tmp_path: Path) -> None:
+def test_a_pipe_without_a_writer_times_out(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     problems = _problems(
         tmp_path, {"compose.yml": "include: [pipe]\nservices: {a: {image: x, env_file: [./pipe]}}\n"}
@@ -431,11 +433,11 @@ def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_one_mistake_is_told_once_with_the_way_out(tmp_path: Path, text: str, expected: str) -> None:
+def test_one_mistake_gives_one_error_with_its_fix(tmp_path: Path, text: str, expected: str) -> None:
     assert _problems(tmp_path, {"compose.yml": text}) == [f"compose.yml:{expected}"]
 
 
-def test_what_docker_compose_reads_without_a_word(tmp_path: Path) -> None:
+def test_files_that_docker_compose_accepts_silently_are_accepted(tmp_path: Path) -> None:
     text = """\
 x-base: &base {image: x}
 services:
@@ -452,7 +454,7 @@ def test_the_project_is_named_as_docker_compose_would(tmp_path: Path) -> None:
     assert (project.name, [each.path for each in project.warnings]) == ("myapp", ["name"])
 
 
-def test_bytes_that_are_no_text_count_in_values_alone(tmp_path: Path) -> None:
+def test_invalid_utf8_is_an_error_only_in_values(tmp_path: Path) -> None:
     files: dict[str, str | bytes] = {
         "compose.yml": "services: {a: {image: 'x:$A'}}",
         ".env": b"# caf\xe9\nA=1 # \xe9\n",
@@ -462,7 +464,7 @@ def test_bytes_that_are_no_text_count_in_values_alone(tmp_path: Path) -> None:
     assert _problems(tmp_path, files) == [".env:2:1: A is not valid UTF-8: save the file as UTF-8"]
 
 
-def test_the_yaml_form_leaves_out_what_older_readers_refuse(tmp_path: Path) -> None:
+def test_yaml_output_omits_nulls_that_older_parsers_refuse(tmp_path: Path) -> None:
     project = _load(tmp_path, {"compose.yml": "services: {a: {image: x, deploy: {replicas: 2}}}"})
     text = render(project.canonical(), "yaml")
     assert "command" not in text
@@ -480,7 +482,7 @@ def test_the_yaml_form_leaves_out_what_older_readers_refuse(tmp_path: Path) -> N
         ("services: {a: {image: '${IMAGE}'}}", "${IMAGE} is empty"),
     ],
 )
-def test_common_mistakes_are_told_their_way_out(tmp_path: Path, text: str, way_out: str) -> None:
+def test_common_mistakes_get_a_hint(tmp_path: Path, text: str, way_out: str) -> None:
     assert way_out in "\n".join(_problems(tmp_path, {"compose.yml": text}))
 
 
@@ -490,7 +492,7 @@ def test_consistency_in_a_short_volume_is_no_mistake(tmp_path: Path) -> None:
     ).warnings
 
 
-def test_a_zero_under_a_key_of_the_user_is_printed(tmp_path: Path) -> None:
+def test_zero_values_under_user_defined_keys_are_printed(tmp_path: Path) -> None:
     text = "services: {a: {image: x, ulimits: {core: 0}, environment: {size: 0}, labels: {rate: '0'}}}"
     shown = yaml.safe_load(render(_load(tmp_path, {"compose.yml": text}).canonical(), "yaml"))["services"][
         "a"
@@ -509,7 +511,7 @@ def test_the_prefix_of_a_number_without_digits_is_text(tmp_path: Path, word: str
 
 
 @pytest.mark.parametrize("word", [".inf", ".nan", "1e30"])
-def test_a_period_beyond_all_numbers_is_told_at_its_line(tmp_path: Path, word: str) -> None:
+def test_an_out_of_range_cpu_period_is_reported_at_its_line(tmp_path: Path, word: str) -> None:
     (problem,) = _problems(tmp_path, {"compose.yml": f"services:\n  a: {{image: x, cpu_period: {word}}}"})
     assert problem.startswith("compose.yml:2:29: services.a.cpu_period: ")
 

@@ -44,7 +44,7 @@ REST: dict[str, Any] = {
     "secrets": {"n": {"content": "s"}, "users": {"content": "ann:$$6$$salt$$hash"}},
     "configs": {"n": {"content": "c"}},
 }
-"""What a service may refer to; so is the service `n`."""
+"""Top-level objects that a service can refer to. The service `n` can be referred to as well."""
 EXAMPLES: dict[str, Any] = {
     "x-pyswarm.auto_update.every": "70s",
     "deploy.placement.constraints": ["node.role==worker"],
@@ -87,7 +87,7 @@ EXAMPLES: dict[str, Any] = {
     **{f"{kind}.*.{name}": "7" for kind in ("configs", "secrets") for name in ("uid", "gid")},
     **{f"{kind}.*.mode": "0400" for kind in ("configs", "secrets")},
 }
-"""Fields whose values have a form of their own."""
+"""Example values for fields that need a special format."""
 BESIDE: dict[str, dict[str, Any]] = {
     "configs.*": {"source": "n"},
     "secrets.*": {"source": "n"},
@@ -101,7 +101,7 @@ BESIDE: dict[str, dict[str, Any]] = {
     "x-pyswarm.schedule.starting_deadline": {"cron": "0 4 * * *"},
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},
 }
-"""What a mapping needs besides the field that it is made for."""
+"""The other keys that a mapping requires in addition to the field under test."""
 AROUND: dict[str, dict[str, Any]] = {
     "x-pyswarm": {
         "cpus": 1,
@@ -109,15 +109,15 @@ AROUND: dict[str, dict[str, Any]] = {
         "volumes": [{"type": "volume", "source": "n", "target": "/d"}],
     }
 }
-"""The same for whole services, by the first step of the field."""
+"""Other service keys that are required, by the first segment of the field's path."""
 SAME = {"env_file.*.required": "it matters where there is no such file"}
-"""Fields that may say nothing to a stack, with the reason."""
+"""Fields that are allowed to have no effect on a stack, each with the reason."""
 GONE = object()
-"""In the place of a field: it is not there."""
+"""A sentinel value that leaves the field out."""
 
 
 def value(path: str, shape: Shape) -> Any:
-    """An unusual value of a field."""
+    """Return a non-default value for a field."""
     if path in EXAMPLES:
         return EXAMPLES[path]
     if isinstance(shape, Enum):
@@ -143,7 +143,7 @@ def required(shape: Obj) -> list[str]:
 
 
 def placed(shape: Shape, path: str, steps: list[str], what: Any) -> Any:
-    """What `shape` looks like with `what` at the end of the steps, and all that is needed on the way."""
+    """Build a value of `shape` that has `what` at the given path, with all required keys along that path."""
     if not steps:
         return what
     step, rest = steps[0], steps[1:]
@@ -163,7 +163,7 @@ def placed(shape: Shape, path: str, steps: list[str], what: Any) -> Any:
 
 
 def result(directory: Path, service: dict[str, Any]) -> tuple[StackSpecs | None, set[str]]:
-    """The specs, and what was said."""
+    """Return the specs, and the warnings and errors."""
     file = directory / "compose.yml"
     services = {"a": {"image": "x", **service}, "n": {"image": "x", "hostname": "h"}}
     file.write_text(json.dumps({"services": services, **REST}))
@@ -174,7 +174,7 @@ def result(directory: Path, service: dict[str, Any]) -> tuple[StackSpecs | None,
     return specs, {warning.path for warning in specs.warnings}
 
 
-def test_no_field_is_dropped_without_a_word(tmp_path: Path) -> None:
+def test_no_field_is_dropped_silently(tmp_path: Path) -> None:
     (tmp_path / "n").write_text("A='1'\n")
     (tmp_path / "f.yml").write_text("services: {n: {image: x, hostname: other}}")
     named = [
@@ -200,8 +200,8 @@ def test_no_field_is_dropped_without_a_word(tmp_path: Path) -> None:
     assert not dropped, "\n".join(dropped)
 
 
-def test_each_field_is_looked_at_from_inside_a_container() -> None:
-    """Or it is said where it is tested instead."""
+def test_each_field_is_checked_from_inside_a_container() -> None:
+    """A field that is not checked there must name the file that tests it instead."""
     services = yaml.safe_load(test_container_fields.STACK)["services"].values()
     seen = {field for service in services for field in service}
     refused = {f for f in SERVICE.fields if (s := SUPPORT.get(f"services.*.{f}")) and s.kind != "differs"}

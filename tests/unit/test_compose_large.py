@@ -1,4 +1,4 @@
-"""The loader over a large file, and what importing it brings along (how fast it is: benchmarks/compose.py)."""
+"""Loading a large file, and the modules that the loader imports. benchmarks/compose.py measures its speed."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_many_services_load_convert_and_plan(tmp_path: Path) -> None:
     assert changes == services + 4  # three networks, a volume
 
 
-def test_import_brings_no_wire_code() -> None:
+def test_importing_the_loader_does_not_import_grpc_code() -> None:
     code = (
         "import sys, compose.load, compose.convert, compose.plan; "
         "print('grpc' in sys.modules, 'asyncio' in sys.modules)"

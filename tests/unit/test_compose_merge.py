@@ -132,7 +132,7 @@ def test_reset_and_override(over: str) -> None:
     assert ("b" in merged["services"]) is ("!override {a" not in over)
 
 
-def test_resources_at_the_top_merge() -> None:
+def test_top_level_resources_are_merged() -> None:
     merged = _merged(
         "networks: {n: {driver: a, labels: {x: y}, ipam: {config: [{subnet: 10.0.0.0/24, gateway: 10.0.0.1}]}}}",
         "networks: {n: {driver: b, ipam: {config: [{subnet: 10.0.0.0/24, ip_range: 10.0.0.0/25}, "
@@ -153,7 +153,7 @@ def test_resources_at_the_top_merge() -> None:
     }
 
 
-def test_within_one_file_the_last_of_two_counts() -> None:
+def test_within_one_file_the_last_duplicate_wins() -> None:
     report = Report()
     tree = _tree("services: {a: {volumes: ['aa:/x', 'bb:/x'], ports: [80, 80]}}", report)
     service = plain(drop_repeats(settle(tree)))["services"]["a"]  # pyright: ignore[reportIndexIssue, reportUnknownVariableType]

@@ -77,7 +77,8 @@ def _desired(*services: ServiceSpec) -> StackSpecs:
 
 
 def _state(desired: StackSpecs) -> StackState:
-    """The cluster after `desired` was deployed: ids for names, digests, no secret data."""
+    """Return the cluster's objects after `desired` was deployed: with ids instead of names, pinned images, and no
+    secret data."""
     return StackState(
         services=tuple(
             Service(
@@ -129,7 +130,7 @@ def test_everything_is_created_in_waves() -> None:
     assert {change.action for change in plan.changes} == {"create"}
 
 
-def test_programs_have_the_graph_in_networkx() -> None:
+def test_the_dependency_graph_is_available_as_a_networkx_graph() -> None:
     graph = dependency_graph(_desired(_service("web", needs=("db",)), _service("db")))
     assert len(graph) == 6
     assert ("service", "shop_db") in graph["service", "shop_web"]
@@ -163,7 +164,7 @@ def test_updates_name_their_fields() -> None:
     ]
 
 
-def test_what_cannot_change_is_replaced_or_kept() -> None:
+def test_immutable_objects_are_replaced_or_kept() -> None:
     old = _desired(_service("web"))
     new = replace(
         _desired(_service("web", mode=ServiceMode(kind="global"))),
@@ -191,7 +192,7 @@ def test_what_cannot_change_is_replaced_or_kept() -> None:
 
 
 def _versions(desired: StackSpecs, **names: str) -> Versions:
-    """What the managers say: the named versions, for others what is there."""
+    """Return the versions that the managers would choose: the given ones, and otherwise the existing ones."""
     request = DeployRequest(stack="shop", secrets=desired.secrets, configs=desired.configs)
     actions = [
         DeployAction(kind=kind, name=names.get(kind, spec.name), id=names.get(kind, id))
@@ -201,7 +202,7 @@ def _versions(desired: StackSpecs, **names: str) -> Versions:
     return versions_in(request, DeployResponse(actions=tuple(actions)))
 
 
-def test_services_are_updated_for_what_the_managers_say_of_secrets() -> None:
+def test_services_are_updated_to_the_secret_version_that_the_managers_choose() -> None:
     old = _desired(_service("web"))
     new = replace(old, secrets=(SecretSpec(name="shop_s", labels=LABELS, data=b"other"),))
     assert plan_stack(new, _state(old), False, _versions(old)).empty
@@ -220,7 +221,7 @@ def test_services_are_updated_for_what_the_managers_say_of_secrets() -> None:
     )
 
 
-def test_a_version_that_is_in_use_is_nothing_to_do_and_nothing_to_prune() -> None:
+def test_a_secret_version_in_use_is_neither_changed_nor_pruned() -> None:
     first = _desired(_service("web"))
     labels = {**LABELS, VERSION_OF_LABEL: "shop_s"}
     second = SecretSpec(name="shop_s-2", labels=labels)
@@ -250,7 +251,7 @@ def test_a_version_that_is_in_use_is_nothing_to_do_and_nothing_to_prune() -> Non
     assert plan_stack(first, state, True, _versions(first, secret="shop_s-2")).empty
 
 
-def test_prune_removes_what_is_not_named_but_volumes() -> None:
+def test_prune_removes_unlisted_objects_except_volumes() -> None:
     old = _desired(_service("web"), _service("gone"))
     new = StackSpecs(stack="shop", services=(_service("web"),))
     state = replace(
@@ -307,7 +308,7 @@ def test_diff_of_equal_values_is_empty() -> None:
     assert diff(_service("a"), _service("a")) == ()
 
 
-def test_a_password_is_not_shown_when_its_option_comes_or_goes() -> None:
+def test_a_password_is_masked_when_its_option_is_added_or_removed() -> None:
     without = VolumeSpec(name="v", driver=Driver(name="local", options={"type": "cifs"}))
     share = replace(
         without, driver=Driver(name="local", options={"type": "cifs", "o": "user=a,password=hunter2"})

@@ -54,13 +54,13 @@ async def up(project: Project, *names: str) -> Provided:
         return await compose_provider.run(project, names, "up")
 
 
-def test_each_comes_after_those_that_it_needs(project: Project) -> None:
+def test_providers_run_after_their_dependencies(project: Project) -> None:
     assert compose_provider.providers(project) == ["data-base", "cache"]
     assert compose_provider.providers(project, ["web"]) == ["data-base"]
     assert compose_provider.providers(project, ["other"]) == []
 
 
-async def test_what_a_provider_sets_reaches_its_dependents(
+async def test_variables_set_by_a_provider_reach_its_dependents(
     project: Project, cloud: Path, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     provided = await up(project, "data-base")
@@ -82,14 +82,14 @@ async def test_what_a_provider_sets_reaches_its_dependents(
         ("[1]", "printed an invalid message"),
     ],
 )
-async def test_what_goes_wrong_is_said(project: Project, cloud: Path, line: str, text: str) -> None:
+async def test_provider_errors_are_reported(project: Project, cloud: Path, line: str, text: str) -> None:
     cloud.write_text(f"#!/bin/sh\n[ $2 = metadata ] && exit 1\necho '{line}'\n")
     with pytest.raises(ProviderFailed) as error:
         await up(project, "data-base")
     assert text in str(error.value)
 
 
-async def test_a_program_that_fails_or_is_not_there(project: Project, cloud: Path) -> None:
+async def test_a_failing_or_missing_provider_program_is_an_error(project: Project, cloud: Path) -> None:
     cloud.write_text("#!/bin/sh\nexit 3\n")
     with pytest.raises(ProviderFailed, match="exited with code 3"):
         await up(project, "data-base")
@@ -100,7 +100,7 @@ async def test_a_program_that_fails_or_is_not_there(project: Project, cloud: Pat
         compose_provider.program("../x")
 
 
-def test_the_program_says_which_options_it_knows(project: Project) -> None:
+def test_the_providers_metadata_selects_its_options(project: Project) -> None:
     said = b'{"up": {"parameters": [{"name": "size", "required": true}]}, "down": {"parameters": []}}'
     known = compose_provider.parsed_metadata(said, "up")
     assert known == Metadata(frozenset(["size"]), ("size",))

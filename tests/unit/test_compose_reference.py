@@ -1,4 +1,4 @@
-"""The tables agree with each other: attributes, models, support, documentation."""
+"""The Compose attributes, their models, the support table and the documentation agree with each other."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from compose.typed import model
 DOCUMENT = Path(__file__).parents[2] / "docs/reference/compose-file.md"
 
 
-def test_the_documentation_holds_the_table() -> None:
+def test_the_attribute_table_in_the_documentation_is_current() -> None:
     text = DOCUMENT.read_text()
     assert written(text) == text, "run `python -m compose.reference docs/reference/compose-file.md`"
 
 
-def test_support_names_attributes() -> None:
+def test_the_support_table_lists_only_known_attributes() -> None:
     known = {path for path, _ in attributes()}
     assert set(SUPPORT) <= known
 
@@ -41,7 +41,7 @@ def test_an_attribute_has_the_type_of_its_shape() -> None:
 
 
 @pytest.mark.parametrize("part", [Port, Ulimit, Volume])
-def test_what_a_file_must_say_a_value_needs(part: type[Part]) -> None:
+def test_required_attributes_are_required_in_the_typed_model(part: type[Part]) -> None:
     needed = {name for name, each in part.attributes().items() if each.required}
     if not needed:
         part()

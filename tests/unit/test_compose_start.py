@@ -48,7 +48,7 @@ def _project(directory: Path, files: Mapping[str, str]) -> None:
         ),
     ],
 )
-def test_variables_of_both_directories_count(
+def test_env_files_of_both_directories_are_read(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     files: Mapping[str, str],
@@ -66,7 +66,7 @@ def test_variables_of_both_directories_count(
     assert [each.name for each in list_variables([], environ={})] == ["TAG"]
 
 
-def test_named_files_of_variables_are_the_only_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_explicit_env_files_replace_the_default_ones(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _project(
         tmp_path,
         {"a.env": "COMPOSE_FILE=deploy/compose.yml\n", "deploy/.env": "TAG=no\n", "deploy/compose.yml": _APP},
@@ -75,15 +75,15 @@ def test_named_files_of_variables_are_the_only_ones(tmp_path: Path, monkeypatch:
     assert load_project([], env_files=[Path("a.env")], environ={}).services["app"].image == "x:"
 
 
-def test_the_shells_working_directory_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pwd_comes_from_the_shells_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     _project(tmp_path, {"compose.yml": "services: {a: {image: x, working_dir: $PWD}}"})
     monkeypatch.chdir(tmp_path)
     assert load_project([], environ={"PWD": "/by/a/link"}).services["a"].working_dir == "/by/a/link"
     assert load_project([], environ={}).services["a"].working_dir == str(tmp_path)
 
 
-def test_given_files_alone_are_read(tmp_path):
-    """Whatever a Compose file from elsewhere names: of this machine it gets nothing."""
+def test_an_uploaded_project_reads_only_its_own_files(tmp_path):
+    """An uploaded Compose file cannot read files of this machine, whichever paths it names."""
     secret = tmp_path / "secret"
     secret.write_text("X=of this machine")
     given = {

@@ -39,7 +39,7 @@ def test_durations(text: str, printed: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "10", "abc", "1x", "1 s", "s", "1h-5m", "9" * 40 + "h"])
-def test_not_durations(text: str) -> None:
+def test_invalid_durations(text: str) -> None:
     assert parse_duration(text) is None
 
 
@@ -63,7 +63,7 @@ def test_sizes(text: str, size: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "m", "1x", "1.2.3m", "-5m", "one"])
-def test_not_sizes(text: str) -> None:
+def test_invalid_sizes(text: str) -> None:
     assert parse_size(text) is None
 
 
@@ -123,7 +123,7 @@ def test_shell_operators_end_the_line(line: str, words: list[str], cut: str) -> 
 
 
 @pytest.mark.parametrize("line", ["'a", '"a', "a\\", "a (b)", "`a", "$(a"])
-def test_open_quotes(line: str) -> None:
+def test_unclosed_quotes_are_an_error(line: str) -> None:
     with pytest.raises(ShortSyntaxError):
         shell_words(line)
 
@@ -174,7 +174,7 @@ def test_ports(text: str, ports: list[dict[str, object]]) -> None:
         "80/",
     ],
 )
-def test_not_ports(text: str) -> None:
+def test_invalid_ports(text: str) -> None:
     with pytest.raises(ShortSyntaxError):
         parse_port(text)
 
@@ -206,7 +206,7 @@ def test_volumes(text: str, mount: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "vol::/a", "vol:/a:ro:rw", ":/a", "vol:"])
-def test_not_volumes(text: str) -> None:
+def test_invalid_volumes(text: str) -> None:
     with pytest.raises(ShortSyntaxError):
         parse_volume(text)
 

@@ -21,7 +21,7 @@ async def forever(ended):
     try:
         await asyncio.Event().wait()
     finally:
-        await asyncio.sleep(0)  # an end may take its time
+        await asyncio.sleep(0)  # cleanup may take time
         ended.append(True)
 
 
@@ -29,7 +29,7 @@ async def fails():
     raise ValueError("own")
 
 
-async def test_what_runs_beside_has_ended_when_the_block_is_left():
+async def test_concurrent_tasks_have_ended_when_the_block_exits():
     ended = []
     with pytest.raises(KeyError):
         async with run_concurrently(forever(ended), forever(ended)):
@@ -38,7 +38,7 @@ async def test_what_runs_beside_has_ended_when_the_block_is_left():
     assert ended == [True, True]
 
 
-async def test_a_failure_is_told_to_who_asks():
+async def test_a_failure_is_raised_to_the_caller_that_awaits_it():
     async with run_concurrently(fails(), forever([])) as (failing, waiting):
         await until_first(failing, waiting)
         assert failing.done() and not waiting.done()
@@ -55,13 +55,13 @@ async def test_the_first_result():
         await first_result(fails(), forever(ended))
 
 
-async def test_time_is_limited():
+async def test_a_wait_can_time_out():
     async with run_concurrently(forever([])) as (waiting,):
         await until_first(waiting, timeout=0.01)
         assert not waiting.done()
 
 
-async def test_items_come_together_and_none_is_lost() -> None:
+async def test_items_are_batched_and_none_is_lost() -> None:
     async def items():
         for number in range(100):
             if number % 30 == 0:
@@ -78,7 +78,7 @@ async def test_items_come_together_and_none_is_lost() -> None:
     assert len(found) < 30
 
 
-async def test_a_stream_of_small_pieces_is_sent_on_in_large_ones() -> None:
+async def test_small_chunks_of_a_stream_are_joined_into_large_ones() -> None:
     stream = asyncio.StreamReader(limit=2)
     for _ in range(7):
         stream.feed_data(b"abc")
@@ -86,7 +86,7 @@ async def test_a_stream_of_small_pieces_is_sent_on_in_large_ones() -> None:
     assert [piece async for piece in filled(stream, 10)] == [b"abcabcabca", b"bcabcabcab", b"c"]
 
 
-async def test_what_goes_on_in_the_background_ends_with_its_owner(caplog):
+async def test_background_tasks_end_with_their_owner(caplog):
     ended, background = [], Background()
     background.start(forever(ended))
     failing = background.start(fails(), "a failure")
@@ -98,7 +98,7 @@ async def test_what_goes_on_in_the_background_ends_with_its_owner(caplog):
     assert ended == [True] and not background
 
 
-async def test_what_several_want_is_done_once():
+async def test_concurrent_requests_for_one_key_share_one_call():
     calls, ready = [], asyncio.Event()
 
     async def work():
@@ -120,7 +120,7 @@ async def test_what_several_want_is_done_once():
     assert not flights.keys
 
 
-async def test_what_several_want_ends_with_its_owner():
+async def test_shared_calls_end_with_their_owner():
     ended, flights = [], SingleFlight[str, None]()
     waiting = asyncio.ensure_future(flights.do("key", lambda: forever(ended)))
     await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""Whether a container's clients wait for answers, from rows of /proc/net (recorded on Linux 6) and real sockets."""
+"""Detecting a container's open client connections, from /proc/net rows (recorded on Linux 6) and from real sockets."""
 
 from __future__ import annotations
 
@@ -44,21 +44,21 @@ def test_a_client_is_connected(rows: tuple[str, str], state: str) -> None:
         (CLIENT.format("01"),),
     ],
 )
-def test_nobody_is(rows: tuple[str, ...]) -> None:
+def test_no_client_is_connected(rows: tuple[str, ...]) -> None:
     assert not connected(rows)
 
 
-def test_udp_is_served_by_sockets_without_a_partner() -> None:
+def test_an_unconnected_udp_socket_counts_as_a_server() -> None:
     assert bound(["  1: 00000000:0035 00000000:0000 07 0:0"])
     assert not bound([RESOLVER.format("07"), "  1: 0200000A:C350 0100000A:0035 01 0:0"])
 
 
-def test_the_tables_of_a_process_that_is_gone() -> None:
+def test_a_process_that_has_exited_has_no_clients() -> None:
     assert not clients(2**22 + 1)
 
 
 def test_a_real_connection() -> None:
-    """Its address is written as another one: loopback's do not count."""
+    """The test rewrites the address, because loopback connections are ignored."""
     with closing(socket.socket()) as server:
         server.bind(("127.0.0.1", 0))
         server.listen()

@@ -1,4 +1,4 @@
-"""What state a container is in, and the filters of `ps` over it."""
+"""Container states, and the filters of `ps`."""
 
 from __future__ import annotations
 
@@ -83,14 +83,14 @@ def _chosen(tasks: Sequence[Task], *filters: tuple[str, str]) -> list[Task]:
     )
 
 
-def test_containers_made_before_one_and_since_another() -> None:
+def test_before_and_since_filters() -> None:
     tasks = [replace(TASK, id=each) for each in ("t3", "t2", "t1")]
     assert _chosen(tasks, ("before", "t3"), ("since", "t1")) == tasks[1:2]
     with pytest.raises(NotFound, match="No such container: t9"):
         _chosen(tasks, ("since", "t9"))
 
 
-def test_unknown_ones_are_refused() -> None:
+def test_unknown_filters_are_refused() -> None:
     with pytest.raises(Invalid, match="invalid filter 'colour': one of ancestor"):
         container_filters.check([("colour", "red")])
     for pair in (("status", "asleep"), ("health", "poor")):
@@ -98,7 +98,7 @@ def test_unknown_ones_are_refused() -> None:
             container_filters.check([pair])
 
 
-def test_what_is_listed_to_be_removed_does_not_run_unless_a_state_is_named() -> None:
+def test_only_a_status_filter_includes_stopped_containers() -> None:
     assert container_filters.any_state([("status", "exited")])
     assert not container_filters.any_state([("since", "t1"), ("before", "t3"), ("exited", "0")])
 
@@ -133,12 +133,12 @@ NOW = 1000.0
     ],
 )
 def test_states(status: dict[str, Any], restarts: int, found: str, shown: str) -> None:
-    """The same for the command line and for docker's clients."""
+    """The command line and Docker's clients show the same states."""
     task = replace(TASK, status=TaskStatus(**status), restarts=restarts)
     assert (state(task), described(task, NOW)) == (found, shown)
 
 
-def test_a_container_made_by_hand_is_there_before_and_without_a_run() -> None:
+def test_a_standalone_container_that_has_not_started_is_created() -> None:
     failed = replace(TASK, status=TaskStatus(state=TaskState.REJECTED))
     assert (state(None), state(failed, by_hand=True), described(None, NOW)) == (
         "created",

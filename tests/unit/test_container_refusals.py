@@ -39,13 +39,13 @@ MIB = 1 << 20
         ),
     ],
 )
-def test_refused(config: Any, host: Any, reason: str) -> None:
+def test_invalid_settings_are_refused(config: Any, host: Any, reason: str) -> None:
     with pytest.raises(Invalid) as caught:
         check(config, host)
     assert reason in str(caught.value)
 
 
-def test_taken() -> None:
+def test_valid_settings_are_accepted_with_dockers_warnings() -> None:
     host = {"Memory": 64 * MIB, "MemorySwap": -1, "MemorySwappiness": -1, "RestartPolicy": {"Name": "no"}}
     mounts = [
         {"Type": "bind", "Source": "/a", "Target": "/b", "BindOptions": {}},

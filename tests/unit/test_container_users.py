@@ -37,7 +37,7 @@ def test_unknown_names(text: str) -> None:
         resolve(text, PASSWD, GROUP)
 
 
-def test_reading_stays_inside(tmp_path: Path) -> None:
+def test_symlinks_are_resolved_inside_the_root_file_system(tmp_path: Path) -> None:
     root = tmp_path / "root"
     (root / "etc").mkdir(parents=True)
     (tmp_path / "outside").write_text("secret")

@@ -1,4 +1,4 @@
-"""A node's mirror of a build context equals the client's files, and only changes travel."""
+"""A node's mirror of a build context equals the client's files, and only changes are sent."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.unit.node_link import NodeLink
 
 
 class Node:
-    """Real mirrors, and a builder that only looks at its context."""
+    """A node with real mirrors, and a fake builder that only records its context."""
 
     def __init__(self, directory: Path) -> None:
         self.mirrors = Mirrors(directory / "mirrors", SystemClock())
@@ -48,7 +48,7 @@ class Node:
         return "id"
 
     async def sync(self, context: Path, **options: Any) -> int:
-        """Build, and return the bytes that travelled."""
+        """Build, and return the number of bytes sent."""
         self.link.bytes = 0
         await build_on(self.link.client, BuildImage(context=str(context), **options), "", print)
         return self.link.bytes
@@ -66,7 +66,7 @@ def context(tmp_path: Path) -> Path:
     return directory
 
 
-async def test_only_changes_travel_also_after_a_restart(node: Node, context: Path, tmp_path: Path) -> None:
+async def test_only_changes_are_sent_even_after_a_restart(node: Node, context: Path, tmp_path: Path) -> None:
     (context / "large").write_bytes(os.urandom(1_000_000))
     for number in range(300):
         (context / f"small-{number}").write_text(str(number))
@@ -114,7 +114,7 @@ async def test_the_mirror_follows_any_change(node: Node, context: Path, seed: in
         assert node.seen[-1] == read_listing(context)
 
 
-async def test_a_settled_file_is_read_again_only_if_it_changed(
+async def test_an_old_file_is_read_again_only_if_it_changed(
     node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read: list[str] = []
@@ -139,7 +139,7 @@ async def test_a_settled_file_is_read_again_only_if_it_changed(
     assert node.seen[-1] == read_listing(context)
 
 
-async def test_a_file_that_changes_after_it_was_listed_is_known_by_what_arrived(
+async def test_a_file_that_changes_after_it_was_listed_gets_the_digest_of_the_received_data(
     node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
@@ -169,7 +169,7 @@ async def test_builds_share_a_mirror_and_a_change_waits_for_them(node: Node, con
         await node.mirrors.prune(float("inf"))
         (context / "new").touch()
         group.create_task(node.sync(context))
-        await asyncio.sleep(0.1)  # time in which it could do harm
+        await asyncio.sleep(0.1)  # gives the change time to interfere, if it were not blocked
         node.may_finish.set()
     assert node.seen == [before, before, read_listing(context)]
     await node.mirrors.prune(float("inf"))
@@ -189,7 +189,7 @@ async def test_ignored_files_additional_contexts_and_a_dockerfile_elsewhere(
     assert read_listing(Path(node.request.additional_contexts["more"])) == read_listing(more)
 
 
-async def test_a_context_with_a_named_pipe_travels_as_an_archive(node: Node, context: Path) -> None:
+async def test_a_context_with_a_named_pipe_is_sent_as_an_archive(node: Node, context: Path) -> None:
     os.mkfifo(context / "pipe")
     await node.sync(context)
     assert (node.request.mirror, list(node.seen[-1])) == ("", ["Dockerfile", "pipe"])
@@ -223,7 +223,7 @@ def test_a_listing_that_is_not_a_tree_of_files_is_refused(listing: dict[str, Any
         *((source, None) for source in (".", "link", "link/a.py", "l*", "[s]rc", "src/../top", "**/b.py")),
     ],
 )
-def test_the_files_that_a_source_covers(source: str, covered: set[str] | None) -> None:
+def test_a_copy_source_covers_only_its_matching_files(source: str, covered: set[str] | None) -> None:
     files = {"top", "src/a.py", "src/sub/b.py", "src2/a.py"}
     listing = {
         "link": Entry("symlink", 0o777, 0, link="src"),
@@ -264,7 +264,7 @@ def test_builds_wait_only_for_the_images_that_they_use() -> None:
     assert predecessors(builds) == [[], [], [0], [1], [0, 1, 2, 3]]
 
 
-async def test_independent_builds_run_at_once_and_a_failure_ends_them() -> None:
+async def test_independent_builds_run_concurrently_and_a_failure_cancels_them() -> None:
     started, both = list[str](), asyncio.Barrier(2)
 
     async def run(build: Build) -> None:

@@ -78,7 +78,7 @@ async def update(leader: Leader, kind: str, obj: Any, version: int | None = None
     return getattr(await leader.control.update(request, ADMIN), kind)
 
 
-async def test_objects_are_made_found_listed_and_removed() -> None:
+async def test_objects_are_created_found_listed_and_removed() -> None:
     async with leading() as leader:
         service = await create(leader, service=web())
         found = (await leader.control.get(GetRequest(kind="service", ref="web"), ADMIN)).service
@@ -102,8 +102,8 @@ async def test_objects_are_made_found_listed_and_removed() -> None:
     ],
     ids=lambda spec: type(spec).__name__,
 )
-async def test_what_was_removed_is_gone_from_the_next_request(spec: Any) -> None:
-    """Whatever nodes still have to end of it."""
+async def test_a_removed_object_is_gone_for_the_next_request(spec: Any) -> None:
+    """This holds even while nodes are still stopping its tasks."""
     kind = type(spec).__name__.removesuffix("Spec").lower()
     async with leading() as leader:
         kept = await create(leader, **{kind: replace(spec, name="its-neighbour")})
@@ -130,14 +130,14 @@ async def test_a_stack_that_was_removed_is_gone() -> None:
             await leader.control.remove_stack(RemoveStackRequest(stack="shop"), ADMIN)
 
 
-async def test_tasks_are_filtered_by_the_node_that_answers() -> None:
+async def test_the_self_filter_selects_the_tasks_of_the_answering_node() -> None:
     tasks = [Task(id="mine", node_id=FACTS.node_id), Task(id="other", node_id="n9")]
     async with leading(objects=tasks) as leader:
         own = ListRequest(kind="task", filters=(Filter(key="node", value="self"),))
         assert [task.id for task in (await leader.control.list(own, ADMIN)).tasks] == ["mine"]
 
 
-async def test_a_new_service_waits_for_the_one_of_its_name_that_is_being_removed() -> None:
+async def test_creating_a_service_waits_until_its_removed_namesake_is_gone() -> None:
     async with leading() as leader:
         old = await create(leader, service=web())
         await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)
@@ -154,7 +154,7 @@ async def test_a_new_service_waits_for_the_one_of_its_name_that_is_being_removed
         await deploying
 
 
-async def test_who_waits_for_a_name_is_told_in_the_end_that_it_is_still_taken(monkeypatch) -> None:
+async def test_waiting_for_a_name_times_out_with_a_conflict(monkeypatch) -> None:
     monkeypatch.setattr("manager.control.service.REMOVAL_WAIT", 0.05)
     async with leading() as leader:
         await create(leader, service=web())
@@ -163,7 +163,7 @@ async def test_who_waits_for_a_name_is_told_in_the_end_that_it_is_still_taken(mo
             await create(leader, service=web())
 
 
-async def test_who_waits_for_a_name_is_told_when_the_lead_is_lost() -> None:
+async def test_waiting_for_a_name_fails_when_leadership_is_lost() -> None:
     async with leading() as leader:
         await create(leader, service=web())
         await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)
@@ -183,7 +183,7 @@ async def test_an_update_of_an_old_version_is_refused() -> None:
         assert (await update(leader, "service", old, 0, service=web(replicas=4))).spec.mode.replicas == 4
 
 
-async def test_of_two_updates_at_the_same_time_one_is_refused() -> None:
+async def test_one_of_two_concurrent_updates_is_refused() -> None:
     async with leading(objects=[node("n1")]) as leader:
         service = await create(leader, service=web())
         results = await asyncio.gather(
@@ -193,7 +193,7 @@ async def test_of_two_updates_at_the_same_time_one_is_refused() -> None:
         assert [type(r) for r in results] == [Service, Conflict]
 
 
-async def test_a_create_with_the_same_key_is_the_same_object() -> None:
+async def test_a_create_with_the_same_idempotency_key_returns_the_same_object() -> None:
     async with leading() as leader:
         for kind, spec in (
             ("service", web()),
@@ -208,7 +208,7 @@ async def test_a_create_with_the_same_key_is_the_same_object() -> None:
                 await create(leader, "another", **{kind: spec})
 
 
-async def test_the_key_holds_over_a_change_of_leader() -> None:
+async def test_an_idempotency_key_survives_a_leader_change() -> None:
     async with leading() as first:
         made = await create(first, "key", config=ConfigSpec(name="c", data=b"x"))
     async with leading(objects=[replace(made, meta=replace(made.meta, version=0))]) as second:
@@ -216,8 +216,8 @@ async def test_the_key_holds_over_a_change_of_leader() -> None:
         assert again.id == made.id
 
 
-async def test_what_nobody_may_read_back_is_in_no_answer() -> None:
-    """Payloads of secrets, keys, join tokens and registry credentials, in every kind of answer."""
+async def test_confidential_fields_appear_in_no_response() -> None:
+    """Checks every kind of response for secret values, keys, join tokens and registry credentials."""
     secret = b"very-secret-payload"
     async with leading(objects=[node("n1")]) as leader:
         answers: list[Any] = []
@@ -274,7 +274,7 @@ async def _some(stream: AsyncIterator[EventMessage], count: int) -> AsyncIterato
         yield await anext(stream)
 
 
-async def test_events_are_whole_commits_in_order_after_what_exists() -> None:
+async def test_events_list_existing_objects_and_then_whole_commits_in_order() -> None:
     async with leading(objects=[node("n1")]) as leader:
         stream = leader.control.events(EventsRequest(snapshot=True), ADMIN)
         first = [await anext(stream) for _ in range(3)]
@@ -290,16 +290,16 @@ async def test_events_are_whole_commits_in_order_after_what_exists() -> None:
         assert [e.action for e in events] == ["create", "update", "remove"]
         assert [e.revision for e in events] == sorted({e.revision for e in events})
         assert events[2].object.config is not None
-        # And once more for a reader that comes back:
+        # The same for a reader that reconnects:
         again = leader.control.events(EventsRequest(after=events[0].revision), ADMIN)
         assert [(await anext(again)).action for _ in range(2)] == ["update", "remove"]
 
 
-async def test_events_pass_filters_of_kinds_that_have_them() -> None:
+async def test_a_filter_selects_only_the_kinds_that_support_it() -> None:
     async with leading(objects=[node("n1")]) as leader:
         service = await create(leader, service=web())
         for filters in (
-            (Filter(key="service", value="web"),),  # only tasks have it
+            (Filter(key="service", value="web"),),  # only tasks support this filter
             (Filter(key="type", value="task"),),
             (Filter(key="type", value="task"), Filter(key="node", value="n1")),
         ):
@@ -326,7 +326,7 @@ async def test_an_unknown_filter_is_refused_before_anything_happens(key: str) ->
             await leader.control.list(ListRequest(kind="config", filters=(Filter(key="nonsense"),)), ADMIN)
 
 
-async def test_a_reader_of_events_that_is_too_slow_is_told_and_costs_no_memory(
+async def test_a_slow_event_reader_gets_an_error_instead_of_an_unbounded_queue(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "EVENT_QUEUE", 3)
@@ -378,7 +378,7 @@ async def test_rollback_and_force() -> None:
         assert back.update_status is not None and back.update_status.state == "rollback_started"
 
 
-async def test_a_dry_run_says_what_would_change_and_changes_nothing() -> None:
+async def test_a_dry_run_reports_what_would_change_and_changes_nothing() -> None:
     async with leading() as leader:
         request = DeployRequest(stack="shop", services=(web("shop_web"),), resolve_image="never")
         before = leader.controller.state.revision
@@ -407,7 +407,7 @@ async def test_tokens_rotate() -> None:
         assert (rotated.worker, rotated.manager) == ("new", "manager-secret")
 
 
-async def test_settings_that_cannot_be_kept_are_refused() -> None:
+async def test_unsupported_cluster_settings_are_refused() -> None:
     async with leading() as leader:
         cluster = (await leader.control.get(GetRequest(kind="cluster", ref=""), ADMIN)).cluster
         bad = ClusterSpec(external_cas=(ExternalCA(url="http://ca.example"),))
@@ -415,13 +415,13 @@ async def test_settings_that_cannot_be_kept_are_refused() -> None:
             await update(leader, "cluster", cluster, cluster=bad)
 
 
-async def test_a_node_takes_no_other_nodes_name() -> None:
+async def test_node_names_are_unique() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         with pytest.raises(Conflict):
             await update(leader, "node", await leader.node("n1"), node=NodeSpec(name="n2"))
 
 
-async def test_streams_begin_with_what_to_do() -> None:
+async def test_a_stream_must_start_with_a_request_message() -> None:
     async def nothing() -> AsyncIterator[Any]:
         return
         yield

@@ -28,7 +28,7 @@ Mutation = Callable[[Transaction], Service]
 
 
 class Store(MemoryStore):
-    """With a gate that holds commits back, and a record of them."""
+    """A store that records its commits, and can block them with a gate."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -111,7 +111,7 @@ def bump(id: str, version: int = 0) -> Mutation:
 
 
 class Twin:
-    """For each service a task of the same id: something for a reconciler to do."""
+    """A minimal reconciler that creates one task for each service, with the service's id."""
 
     def __init__(self) -> None:
         self.fail = False
@@ -149,7 +149,7 @@ async def test_a_result_carries_the_version_it_was_committed_at() -> None:
         assert await rig.stored() == await rig.shown()
 
 
-async def test_what_comes_during_a_commit_shares_the_next_one() -> None:
+async def test_requests_that_arrive_during_a_commit_share_the_next_one() -> None:
     async with running(Twin()) as rig:
         rig.store.open.clear()
         first = asyncio.ensure_future(rig.controller.submit(create("first")))
@@ -162,7 +162,7 @@ async def test_what_comes_during_a_commit_shares_the_next_one() -> None:
         assert await rig.stored() == await rig.shown()
 
 
-async def test_a_mutation_that_fails_takes_nothing_else_with_it() -> None:
+async def test_a_failing_mutation_does_not_affect_the_others() -> None:
     def half(tx: Transaction) -> Service:
         tx.put(Service(id="half", spec=ServiceSpec(name="half")))
         raise Invalid("no")
@@ -189,7 +189,7 @@ async def test_two_updates_of_one_version_in_one_round_are_not_both_accepted() -
         assert stored.spec_version == service.spec_version + 1
 
 
-async def test_updates_without_a_version_in_one_round_add_up() -> None:
+async def test_updates_without_a_version_in_one_round_all_apply() -> None:
     async with running() as rig:
         service = await rig.controller.submit(create("web"))
         await asyncio.gather(*(rig.controller.submit(bump(service.id)) for _ in range(5)))
@@ -198,7 +198,7 @@ async def test_updates_without_a_version_in_one_round_add_up() -> None:
         assert stored.spec_version == service.spec_version + 5
 
 
-async def test_a_stale_write_is_tried_again_on_what_is_there_now() -> None:
+async def test_a_stale_write_is_retried_on_the_current_state() -> None:
     async with running(Twin()) as rig:
         service = await rig.controller.submit(create("web"))
         foreign = replace(service, spec_version=70)
@@ -230,7 +230,7 @@ async def test_after_a_commit_of_unknown_outcome_the_state_is_read_again(happene
             rig.store.refuse(Unavailable("no answer in time"))
         with pytest.raises(Unavailable):
             await rig.controller.submit(create("web"))
-        # Nothing else happens in the cluster: the next answer must tell the truth all the same.
+        # Nothing else changes in the cluster, but the next response must still reflect the stored state.
         assert await rig.controller.read(lambda view: [s.spec.name for s in view.services()]) == (
             ["web"] if happened else []
         )
@@ -240,7 +240,7 @@ async def test_after_a_commit_of_unknown_outcome_the_state_is_read_again(happene
 
 
 class Late:
-    """Makes a task of its own accord, a moment after it was asked for the first time."""
+    """A reconciler that creates a task on a timer, shortly after its first run."""
 
     def __init__(self) -> None:
         self.asked = False
@@ -261,7 +261,7 @@ class Late:
         return plan
 
 
-async def test_a_plan_whose_commit_got_no_answer_is_made_again() -> None:
+async def test_a_plan_whose_commit_timed_out_is_made_again() -> None:
     async with running(Late()) as rig:
         rig.store.refuse(Unavailable("no answer in time"))
         made = asyncio.Event()
@@ -270,7 +270,7 @@ async def test_a_plan_whose_commit_got_no_answer_is_made_again() -> None:
         assert ("task", "x") in await rig.stored()
 
 
-async def test_an_alarm_wakes_the_loop() -> None:
+async def test_a_timer_wakes_the_loop() -> None:
     async with running(Late()) as rig:
         made = asyncio.Event()
         rig.controller.observe(lambda revision, changes: made.set())
@@ -278,7 +278,7 @@ async def test_an_alarm_wakes_the_loop() -> None:
         assert rig.store.commits == [1]
 
 
-async def test_a_deposed_leader_tells_everybody_and_answers_nothing_more() -> None:
+async def test_a_deposed_leader_fails_all_pending_and_later_requests() -> None:
     async with running() as rig:
         rig.store.open.clear()
         first = asyncio.ensure_future(rig.controller.submit(create("web")))
@@ -296,12 +296,12 @@ async def test_a_deposed_leader_tells_everybody_and_answers_nothing_more() -> No
         for late in (rig.controller.submit(create("late")), rig.controller.read(lambda view: 1)):
             with pytest.raises(
                 Deposed, match="no longer the leader"
-            ):  # or the loss would end the manager's process
+            ):  # otherwise losing leadership would end the manager's process
                 await late
         assert rig.names() == []
 
 
-async def test_losing_the_lead_during_a_commit_tells_the_sender_that_the_outcome_is_open() -> None:
+async def test_losing_leadership_during_a_commit_reports_an_unknown_outcome() -> None:
     async with running() as rig:
         rig.store.open.clear()
         request = asyncio.ensure_future(rig.controller.submit(create("web")))
@@ -323,7 +323,7 @@ async def test_a_bug_in_a_reconciler_leaves_nobody_waiting() -> None:
         assert rig.names() == []
 
 
-async def test_a_sender_that_goes_away_before_its_turn_changes_nothing() -> None:
+async def test_a_request_that_is_cancelled_before_its_turn_changes_nothing() -> None:
     async with running() as rig:
         rig.store.open.clear()
         first = asyncio.ensure_future(rig.controller.submit(create("first")))
@@ -338,7 +338,7 @@ async def test_a_sender_that_goes_away_before_its_turn_changes_nothing() -> None
         assert rig.names() == ["first", "last"]
 
 
-async def test_a_sender_that_goes_away_during_its_commit_does_not_stop_it() -> None:
+async def test_a_request_that_is_cancelled_during_its_commit_is_still_applied() -> None:
     async with running() as rig:
         rig.store.open.clear()
         request = asyncio.ensure_future(rig.controller.submit(create("web")))
@@ -398,7 +398,7 @@ async def test_a_split_that_fails_half_way_keeps_what_is_committed(monkeypatch: 
         assert len(await rig.stored()) == 4
 
 
-async def test_requests_that_are_too_large_together_go_one_by_one() -> None:
+async def test_requests_that_are_too_large_together_are_committed_separately() -> None:
     def pair(tx: Transaction) -> None:
         for _ in range(2):
             id = tx.view.new_id()
@@ -411,7 +411,7 @@ async def test_requests_that_are_too_large_together_go_one_by_one() -> None:
         assert len(rig.names()) == 8
 
 
-async def test_a_request_that_alone_is_too_large_is_refused_and_the_leader_goes_on() -> None:
+async def test_a_single_oversized_request_is_refused_and_the_leader_continues() -> None:
     def three(tx: Transaction) -> None:
         for n in range(3):
             tx.put(Service(id=f"s{n}", spec=ServiceSpec(name=f"s{n}")))
@@ -424,7 +424,7 @@ async def test_a_request_that_alone_is_too_large_is_refused_and_the_leader_goes_
         assert rig.names() == ["web"]
 
 
-async def test_reconcilers_that_do_not_come_to_rest_do_not_stop_the_loop(
+async def test_reconcilers_that_never_settle_do_not_block_the_loop(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "UNSETTLED_PAUSE", 0.001)
@@ -436,7 +436,7 @@ async def test_reconcilers_that_do_not_come_to_rest_do_not_stop_the_loop(
         await twin.rested.wait()
 
 
-def test_timers_keep_the_last_time_that_was_said() -> None:
+def test_the_latest_wake_time_of_a_key_wins() -> None:
     timers, key = Timers(), ("service", "x")
     timers.replace(0, [key], Plan(wake={key: 5.0}))
     timers.replace(0, [key], Plan(wake={key: 9.0}))
@@ -449,14 +449,14 @@ def test_timers_keep_the_last_time_that_was_said() -> None:
     assert timers.due(99.0) == {}
 
 
-def test_an_alarm_stands_until_its_key_is_asked_about() -> None:
+def test_a_timer_stays_due_until_its_key_is_reconciled() -> None:
     timers, key, other = Timers(), ("service", "x"), ("node", "n")
     timers.replace(0, [key], Plan(wake={key: 5.0}))
     timers.replace(0, [other], Plan(wake={key: 9.0}))
     assert timers.due(5.0) == {0: {key}}
 
 
-def test_timers_do_not_grow_with_what_was_replaced() -> None:
+def test_replaced_timers_do_not_accumulate() -> None:
     timers, key = Timers(), ("service", "x")
     for n in range(10_000):
         timers.replace(0, [key], Plan(wake={key: 1e9 + n}))
@@ -464,7 +464,7 @@ def test_timers_do_not_grow_with_what_was_replaced() -> None:
     assert timers.next() == 1e9 + 9_999
 
 
-def test_a_planner_that_starts_asks_about_everything() -> None:
+def test_a_new_planner_reconciles_every_object() -> None:
     state = State(SeededIds())
     state.load([Service(id="a", spec=ServiceSpec(name="a"))], 1)
     planner = Planner(state, [Twin()])
@@ -485,7 +485,7 @@ STEPS = st.lists(
 
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(steps=STEPS, size=st.integers(1, 4))
-def test_whatever_happens_the_state_is_what_the_store_holds(
+def test_under_random_faults_the_state_equals_the_store(
     monkeypatch: pytest.MonkeyPatch, steps: list[tuple[str, int]], size: int
 ) -> None:
     monkeypatch.setattr(module, "RELOAD_PAUSE", 0.0)
@@ -547,7 +547,7 @@ def test_whatever_happens_the_state_is_what_the_store_holds(
                 for _ in range(number):
                     await asyncio.sleep(0)
             await asyncio.gather(*pending, return_exceptions=True)
-            for _ in range(60):  # faults that are left hit the reconcilers' own commits
+            for _ in range(60):  # the remaining faults hit the reconcilers' own commits
                 await asyncio.sleep(0)
             shown = await rig.shown()
             assert shown == await rig.stored() == known

@@ -1,4 +1,5 @@
-"""What `init` decides before it touches the machine: addresses, ports, units, flags; and settings on disk."""
+"""What `init` decides before it changes the machine (addresses, ports, systemd units, flags), and the node's settings
+file."""
 
 from __future__ import annotations
 
@@ -34,7 +35,7 @@ def config(state: Path, **more: Any) -> NodeConfig:
 
 
 def nothing(*given: object, **named: object) -> None:
-    """In the place of a step that would touch the machine."""
+    """A no-op that replaces a step which would change the machine."""
 
 
 def _noting(done: list[str], word: str) -> Callable[[object], None]:
@@ -58,7 +59,7 @@ def test_addresses_with_and_without_port(text: str, host: str, port: int) -> Non
 
 
 @pytest.mark.parametrize("text", ["10.0.0.1:x", "10.0.0.1:0", "10.0.0.1:65536", "[::1]:-1"])
-def test_ports_that_are_none(text: str) -> None:
+def test_invalid_ports_are_refused(text: str) -> None:
     with pytest.raises(Invalid, match="from 1 to 65535"):
         initializing.split_port(text)
 
@@ -72,7 +73,7 @@ def test_ports_that_are_none(text: str) -> None:
         ("nowhere0", "neither an IP address nor an interface"),
     ],
 )
-def test_addresses_that_nobody_could_reach(text: str, words: str) -> None:
+def test_unreachable_addresses_are_refused(text: str, words: str) -> None:
     with pytest.raises(Invalid, match=words):
         initializing.address_of(text)
     assert initializing.address_of("192.0.2.7") == "192.0.2.7"
@@ -94,7 +95,7 @@ def decided(**flags: Any) -> NodeConfig:
     return initializing._config(InitOptions(advertise_addr="192.0.2.1", **flags))  # pyright: ignore[reportPrivateUsage]
 
 
-def test_what_init_decides() -> None:
+def test_init_chooses_the_nodes_addresses() -> None:
     made = decided()
     assert (made.listen_addr, made.data_path_addr, made.managers) == (
         "0.0.0.0",
@@ -121,7 +122,7 @@ def test_a_port_in_use_is_named_before_anything_is_written() -> None:
         initializing.check_ports(elsewhere)
 
 
-def test_a_joining_machine_chooses_where_a_manager_listens_as_the_first_one_does() -> None:
+def test_join_chooses_listen_addresses_and_ports_like_init() -> None:
     assert initializing.listening(0, "", Ports()) == ("0.0.0.0", Ports())
     assert initializing.listening(99, "", Ports()) == ("0.0.0.0", Ports(join=99))
     assert initializing.listening(99, "127.0.0.1:98", Ports(api=5)) == ("127.0.0.1", Ports(join=98, api=5))
@@ -129,7 +130,7 @@ def test_a_joining_machine_chooses_where_a_manager_listens_as_the_first_one_does
         initializing.listening(2380, "", Ports())
 
 
-def test_a_manager_that_cannot_ask_the_others_leaves_by_force_alone(tmp_path: Path) -> None:
+def test_a_manager_that_cannot_reach_the_others_leaves_only_with_force(tmp_path: Path) -> None:
     config = NodeConfig(
         node_id="n1", cluster_id="c1", role="manager", state_dir=str(tmp_path), run_dir=str(tmp_path / "run")
     )
@@ -142,7 +143,7 @@ def test_a_manager_that_cannot_ask_the_others_leaves_by_force_alone(tmp_path: Pa
 def test_the_last_manager_waits_for_nobody_when_it_leaves(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """And one that cannot reach the others says what they are to be told."""
+    """A manager that cannot reach the others prints the command to run on them."""
     for name in ("stop", "take_down"):
         monkeypatch.setattr(leaving, name, nothing)
     monkeypatch.setattr(leaving, "NOTIFY_TIMEOUT", 0.2)
@@ -163,7 +164,7 @@ def test_the_last_manager_waits_for_nobody_when_it_leaves(
     assert list(untold.values()) == [0, 0, 1]
 
 
-def test_a_setting_is_changed_and_no_other_that_was_changed_meanwhile(tmp_path: Path) -> None:
+def test_changing_one_setting_keeps_concurrent_changes_to_others(tmp_path: Path) -> None:
     config = NodeConfig(node_id="n1", cluster_id="c1", state_dir=str(tmp_path))
     nodeconfig.save(config)
     nodeconfig.save(replace(config, log_format="json"))  # by another process
@@ -183,7 +184,7 @@ def test_a_setting_is_changed_and_no_other_that_was_changed_meanwhile(tmp_path: 
 
 
 @pytest.mark.parametrize("pool", ["10.0.0.1/8", "x", "10.0.0.0/28"])
-def test_pools_that_are_none_or_too_small(pool: str) -> None:
+def test_invalid_or_too_small_address_pools_are_refused(pool: str) -> None:
     with pytest.raises(Invalid, match="--default-addr-pool"):
         initializing._cluster_spec(InitOptions(default_addr_pool=(pool,)))  # pyright: ignore[reportPrivateUsage]
 
@@ -222,8 +223,8 @@ def test_force_new_cluster_is_for_managers_and_keeps_their_address(
     assert (tmp_path / nodeconfig.FORCE_NEW_CLUSTER).exists()
 
 
-def test_a_failed_step_takes_everything_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The machine is not touched here: what would touch it is replaced, the files are real."""
+def test_a_failed_init_removes_what_it_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The steps that would change the machine are replaced by fakes; the files are real."""
     state = tmp_path / "state"
     monkeypatch.setattr(initializing, "check_machine", lambda: None)
     monkeypatch.setattr(initializing, "check_ports", nothing)
@@ -257,7 +258,7 @@ def unit(made: NodeConfig, name: str) -> configparser.ConfigParser:
     return parser
 
 
-def test_units_are_whole_and_a_worker_has_one(tmp_path: Path) -> None:
+def test_systemd_units_are_complete_and_a_worker_has_only_the_agents(tmp_path: Path) -> None:
     assert list(daemons.units(config(tmp_path))) == ["pyswarm-manager.service", "pyswarm-agent.service"]
     assert list(daemons.units(config(tmp_path, role="worker"))) == ["pyswarm-agent.service"]
     agent = unit(config(tmp_path), "pyswarm-agent.service")
@@ -271,7 +272,7 @@ def test_units_are_whole_and_a_worker_has_one(tmp_path: Path) -> None:
     assert manager["Service"]["KillMode"] == "mixed", "etcd ends with its manager"
 
 
-def test_a_path_in_a_unit_means_nothing_to_systemd() -> None:
+def test_paths_in_units_are_escaped_for_systemd() -> None:
     text = daemons.units(config(Path('/srv/a b/100%/$HOME/"x"')))["pyswarm-agent.service"]
     assert '"/srv/a b/100%%/$$HOME/\\"x\\""' in text
 
@@ -293,7 +294,7 @@ def test_systemd_itself_accepts_the_units(tmp_path: Path) -> None:
 # ---------------------------------------------------------------------------------------------- settings
 
 
-def test_settings_come_back_and_newer_ones_are_passed_over(tmp_path: Path) -> None:
+def test_settings_load_unchanged_and_unknown_ones_are_ignored(tmp_path: Path) -> None:
     made = config(
         tmp_path, managers=("a:1", "b:2"), engine_labels={"disk": "ssd"}, generic_resources=("gpu=2",)
     )
@@ -306,7 +307,7 @@ def test_settings_come_back_and_newer_ones_are_passed_over(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"ports": 3}', '{"ports": {}, "node_id": 1, "x'])
-def test_damaged_settings_are_told_with_the_way_out(tmp_path: Path, text: str) -> None:
+def test_damaged_settings_are_reported_with_a_fix(tmp_path: Path, text: str) -> None:
     with pytest.raises(NotFound, match="not part of a cluster"):
         nodeconfig.load(tmp_path)
     (tmp_path / "node.json").write_text(text)
@@ -315,7 +316,9 @@ def test_damaged_settings_are_told_with_the_way_out(tmp_path: Path, text: str) -
     assert nodeconfig.log_format(tmp_path) == "text"
 
 
-def test_a_private_file_is_whole_and_nobody_elses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_private_file_is_written_atomically_with_owner_only_access(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     path = tmp_path / "key"
     write_private(path, b"one")
     write_private(path, b"two")
@@ -332,9 +335,7 @@ def test_a_private_file_is_whole_and_nobody_elses(tmp_path: Path, monkeypatch: p
     assert [p.name for p in tmp_path.iterdir()] == ["key"], "nothing is left over"
 
 
-def test_a_start_makes_the_group_that_may_use_the_socket(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_starting_creates_the_socket_group(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[Sequence[str]] = []
     monkeypatch.setattr(daemons, "SOCKET_GROUP", "no-such-group-here")
     monkeypatch.setattr("subprocess.run", lambda command, **_: calls.append(command))

@@ -57,7 +57,7 @@ LABELS = {STACK_LABEL: "shop"}
 
 
 class World:
-    """A committed state, and requests against it, each committed when it goes well."""
+    """A committed state to which the test sends requests. Each request that succeeds is committed."""
 
     def __init__(self, *objects: Object) -> None:
         self.state = State(SeededIds(5))
@@ -128,7 +128,7 @@ def actions(response: DeployResponse) -> list[tuple[str, str, str]]:
     return [(a.kind, a.name, a.action) for a in response.actions]
 
 
-def test_a_stack_is_made_whole_with_names_resolved() -> None:
+def test_a_stack_is_created_atomically_with_names_resolved() -> None:
     world = World()
     response = world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS),),
@@ -143,7 +143,7 @@ def test_a_stack_is_made_whole_with_names_resolved() -> None:
     assert world.all(Secret)["shop_pw"].spec.data == b"sealed:x"
 
 
-def test_one_mistake_and_nothing_of_the_stack_is_made() -> None:
+def test_one_invalid_object_prevents_the_whole_stack() -> None:
     world = World()
     with pytest.raises(Invalid) as error:
         world.deploy(
@@ -161,7 +161,7 @@ def test_one_mistake_and_nothing_of_the_stack_is_made() -> None:
     assert list(world.all(Network)) == ["bridge"]
 
 
-def test_a_refused_network_is_told_once_and_not_missed_by_its_services() -> None:
+def test_an_invalid_network_is_reported_once_and_not_again_by_its_services() -> None:
     back = NetworkSpec(name="shop_back", labels=LABELS)
     world = World(Network(id="old", spec=replace(back, internal=True)))
     container = ContainerSpec(image="a", secrets=(FileReference(source_name="none"),))
@@ -182,7 +182,7 @@ def test_two_services_of_a_stack_on_one_port_are_refused_and_swapped_ports_are_n
     world.deploy(services=(with_port(service("shop_a"), 8081), with_port(service("shop_b"), 8080)))
 
 
-def test_the_same_again_changes_nothing() -> None:
+def test_deploying_the_same_stack_again_changes_nothing() -> None:
     world = World()
     parts: dict[str, Any] = {"secrets": (secret(b"x"),), "services": (service(secrets=files("shop_pw")),)}
     world.deploy(**parts)
@@ -192,7 +192,7 @@ def test_the_same_again_changes_nothing() -> None:
 
 
 def part(kind: str, spec: Any) -> dict[str, Any]:
-    """A stack of one file and the service that uses it."""
+    """Return a stack with one secret or config, and a service that uses it."""
     container: dict[str, Any] = {kind: files(spec.name)}
     return {kind: (spec,), "services": (service(**container),)}
 
@@ -220,7 +220,7 @@ def test_new_content_is_a_new_version_and_the_service_moves_to_it(make: Callable
     assert first.id in {o.id for o in world.all(cls).values()}, "pruning keeps the way back too"
 
 
-def test_a_versions_name_does_not_tell_of_a_secrets_content() -> None:
+def test_a_version_name_does_not_reveal_the_secrets_content() -> None:
     names: set[str] = set()
     for seed in (b"a", b"b"):
         world = World(Secret(id="pad" + seed.decode(), spec=SecretSpec(name="pad")))
@@ -233,7 +233,7 @@ def test_a_versions_name_does_not_tell_of_a_secrets_content() -> None:
     assert len(names) == 2, "the same content, another name"
 
 
-def test_prune_takes_what_is_not_named_and_leaves_what_others_use() -> None:
+def test_prune_removes_unlisted_objects_unless_other_stacks_use_them() -> None:
     world = World()
     net = NetworkSpec(name="shop_net", labels=LABELS)
     world.deploy(
@@ -262,7 +262,7 @@ def test_prune_takes_what_is_not_named_and_leaves_what_others_use() -> None:
     ]
 
 
-def test_a_stack_is_removed_but_for_its_volumes_and_what_others_use() -> None:
+def test_removing_a_stack_keeps_its_volumes_and_objects_that_others_use() -> None:
     world = World()
     world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS), NetworkSpec(name="shop_lent", labels=LABELS)),
@@ -283,7 +283,7 @@ def test_a_stack_is_removed_but_for_its_volumes_and_what_others_use() -> None:
         world.do(lambda tx: remove_stack(tx, "other"))
 
 
-def test_a_volume_follows_the_file_and_a_network_takes_its_labels() -> None:
+def test_a_deploy_updates_volume_options_and_network_labels() -> None:
     world = World()
     volume, network = VolumeSpec(name="shop_data", labels=LABELS), NetworkSpec(name="shop_net", labels=LABELS)
     world.deploy(volumes=(volume,), networks=(network,))
@@ -299,7 +299,7 @@ def test_a_volume_follows_the_file_and_a_network_takes_its_labels() -> None:
     assert "does not belong to the stack" in response.warnings[0]
 
 
-def test_a_network_of_another_shape_is_refused() -> None:
+def test_a_network_with_different_settings_is_refused() -> None:
     world = World()
     world.deploy(networks=(NetworkSpec(name="shop_net", labels=LABELS),))
     assert (
@@ -320,7 +320,7 @@ REFUSED: list[tuple[Edit, type[Exception], str]] = [
 
 
 @pytest.mark.parametrize(("change", "error", "words"), REFUSED)
-def test_updates_that_are_refused(
+def test_invalid_updates_are_refused(
     change: Callable[[ServiceSpec], ServiceSpec], error: type[Exception], words: str
 ) -> None:
     world = World()
@@ -329,7 +329,7 @@ def test_updates_that_are_refused(
         world.do(lambda tx: desired.update_service(tx, made, change(service())))
 
 
-def test_a_container_made_by_hand_is_renamed_to_a_free_name() -> None:
+def test_a_standalone_container_can_be_renamed_only_to_a_free_name() -> None:
     world = World()
     world.do(lambda tx: desired.create_service(tx, service("taken")))
     alone = replace(service("c1"), standalone="keep")
@@ -346,7 +346,7 @@ def test_a_service_without_networks_is_on_the_default_one() -> None:
     assert made.spec.task.networks == (NetworkAttachmentSpec(target="bridge"),)
 
 
-def test_a_rollback_to_what_is_gone_says_so() -> None:
+def test_a_rollback_to_a_removed_secret_is_refused() -> None:
     world = World()
     world.deploy(secrets=(secret(b"x"),))
     made = world.do(lambda tx: desired.create_service(tx, service(secrets=files("shop_pw"))))
@@ -356,7 +356,7 @@ def test_a_rollback_to_what_is_gone_says_so() -> None:
         world.do(lambda tx: desired.rollback_service(tx, changed))
 
 
-def test_a_rollback_to_a_port_that_is_taken_meanwhile_says_so() -> None:
+def test_a_rollback_to_a_port_that_is_now_taken_is_refused() -> None:
     world = World()
     made = world.do(lambda tx: desired.create_service(tx, with_port(service(), 80)))
     changed = world.do(lambda tx: desired.update_service(tx, made, service()))
@@ -377,7 +377,7 @@ def test_an_updated_job_runs_again_and_a_repeated_one_does_not() -> None:
     assert (same.spec_version, same.job_status) == (again.spec_version, again.job_status)
 
 
-def test_what_is_in_use_is_not_removed() -> None:
+def test_objects_in_use_are_not_removed() -> None:
     world = World()
     world.deploy(
         networks=(NetworkSpec(name="shop_net", labels=LABELS),),
@@ -441,7 +441,7 @@ def test_tasks_and_the_cluster_are_not_removed_by_name() -> None:
         world.remove("task", "t1")
 
 
-def test_a_name_that_is_taken_is_refused_and_one_that_is_going_is_told() -> None:
+def test_a_name_that_is_taken_or_still_being_removed_is_refused() -> None:
     world = World()
     world.do(lambda tx: desired.create_service(tx, service()))
     with pytest.raises(Conflict, match="already exists"):

@@ -46,7 +46,7 @@ def explained(*tasks: Task, of: Service = ONE) -> Answer:
     return diagnosis.service(of, cluster(tasks, of))
 
 
-def test_a_service_that_runs_is_well_and_tells_of_what_it_survived() -> None:
+def test_a_running_service_is_healthy_and_lists_earlier_failures() -> None:
     failed = task(1, FAILED, TaskState.SHUTDOWN, age=50, node="n2", timestamp=95.0, err="boom")
     found = explained(task(1, RUNNING, node="n1", running_since=100.0), failed)
     assert found.well
@@ -56,7 +56,7 @@ def test_a_service_that_runs_is_well_and_tells_of_what_it_survived() -> None:
     )
 
 
-def test_a_crash_loop_names_its_log_and_the_next_try() -> None:
+def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
     failed = [
         task(
             1,
@@ -80,13 +80,13 @@ def test_a_crash_loop_names_its_log_and_the_next_try() -> None:
     assert found.todo == ("Check its logs with `pyswarm logs web`.",)
 
 
-def test_who_waits_says_for_whom() -> None:
+def test_a_waiting_task_names_its_dependency() -> None:
     found = explained(task(1, TaskState.READY, waiting_for="waiting for db (healthy)"))
     assert found.said[1] == "web.1: waiting for db (healthy)."
     assert found.todo == ("Check db first: `pyswarm why db`.",)
 
 
-def test_a_place_is_no_service_to_look_at() -> None:
+def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
     message = "update in progress (waiting for a place: no suitable node (1 node: 1 drained))"
     container = TaskSpec(container=ContainerSpec(image="b"))
     updated = replace(
@@ -113,7 +113,7 @@ def test_a_place_is_no_service_to_look_at() -> None:
         ("nobody knows", ""),
     ],
 )
-def test_each_trouble_has_its_way_out(trouble: str, way: str) -> None:
+def test_each_problem_has_its_advice(trouble: str, way: str) -> None:
     found = advice(trouble, "web")
     assert way in found
     assert bool(found) == bool(way)
@@ -139,7 +139,7 @@ def test_tasks() -> None:
     assert (found.well, found.todo) == (False, ("Run `pyswarm why n1`.",))
 
 
-def test_a_stack_tells_of_what_is_not_well_alone() -> None:
+def test_a_stack_lists_only_its_unhealthy_services() -> None:
     one = replace(ONE, spec=replace(ONE.spec, labels={STACK_LABEL: "shop"}))
     (found,) = diagnosis.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
     assert (found.about, found.well) == ("shop", True)
@@ -148,21 +148,21 @@ def test_a_stack_tells_of_what_is_not_well_alone() -> None:
     assert [each.about for each in diagnosis.everything(cluster([], one))] == ["web"]
 
 
-def test_a_volume_on_a_dead_node_is_not_to_be_moved() -> None:
+def test_a_volume_on_a_down_node_suggests_failover_instead_of_a_move() -> None:
     held = task(
         1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: down; copy on w2"
     )
     assert "volume update --node w2 data" in explained(held).todo[0]
 
 
-def test_a_failed_backup_is_not_well() -> None:
+def test_a_failed_backup_is_unhealthy() -> None:
     good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
     volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
     (found,) = diagnosis.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
     assert not found.well and "failed: full" in found.said[0]
 
 
-def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -> None:
+def test_a_service_shows_when_its_home_node_was_lost_and_the_age_of_the_replica() -> None:
     container = ContainerSpec(mounts=(Mount(source="data", target="/data"),))
     db = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(container=container)))
     spec = VolumeSpec(name="data", copies=2, failover=50.0)
@@ -182,18 +182,18 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
     assert "failed over to a copy from 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
 
 
-def test_tries_are_counted_beyond_the_history() -> None:
+def test_failures_are_counted_beyond_the_task_history() -> None:
     found = explained(
         replace(task(1, TaskState.READY), backoff=5), task(1, FAILED, TaskState.SHUTDOWN, age=9)
     )
     assert "failed 5 times" in " ".join(found.said)
 
 
-def test_what_was_to_run_once_has_completed() -> None:
+def test_a_one_shot_service_is_reported_as_completed() -> None:
     once = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(restart=RestartPolicy(condition="none"))))
     assert explained(task(1, COMPLETE), of=once).said == ("Healthy: 1 of 1 completed.",)
 
 
-def test_one_of_two_nodes_with_a_name_is_called_by_its_id() -> None:
+def test_a_node_with_a_duplicate_name_is_referred_to_by_id() -> None:
     former = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
     assert "node rm --force former" in diagnosis.node(former, cluster(former=former)).todo[0]

@@ -84,7 +84,7 @@ async def test_a_description_is_updated_within_the_session_and_checked_like_a_re
         await beat(leader, first, "n1")
 
 
-async def test_registering_makes_the_node_ready_and_tells_it_what_it_is() -> None:
+async def test_registration_marks_the_node_ready_and_returns_its_record() -> None:
     async with leading(objects=[node("n1")]) as leader:
         first, _ = await register(leader, "n1")
         assert first.node == await leader.node("n1")
@@ -92,7 +92,7 @@ async def test_registering_makes_the_node_ready_and_tells_it_what_it_is() -> Non
         assert (first.heartbeat_period, first.managers) == (LONE_PERIOD, ("10.0.0.1:2378",))
 
 
-async def test_the_only_node_of_a_cluster_beats_rarely_until_another_joins() -> None:
+async def test_a_single_node_sends_heartbeats_rarely_until_another_joins() -> None:
     async with leading(objects=[node("n1")]) as leader:
         first, _ = await register(leader, "n1")
         assert first.heartbeat_period == LONE_PERIOD
@@ -101,7 +101,7 @@ async def test_the_only_node_of_a_cluster_beats_rarely_until_another_joins() -> 
         assert (await leader.dispatcher.heartbeat(beat, peer("n1"))).period == 0.1
 
 
-async def test_a_node_that_was_removed_is_turned_away_and_leaves_nothing() -> None:
+async def test_a_removed_node_cannot_register() -> None:
     async with leading() as leader:
         with pytest.raises(PermissionDenied, match="removed from its cluster"):
             await register(leader, "gone")
@@ -117,7 +117,7 @@ async def test_errors_name_a_disconnected_node_by_its_hostname() -> None:
                 pass
 
 
-async def test_a_new_session_ends_the_former_one() -> None:
+async def test_a_new_session_ends_the_previous_one() -> None:
     async with leading(objects=[node("n1")]) as leader:
         old, messages = await register(leader, "n1")
         new, _ = await register(leader, "n1")
@@ -127,7 +127,7 @@ async def test_a_new_session_ends_the_former_one() -> None:
         await beat(leader, new, "n1")
 
 
-async def test_a_session_is_its_nodes_alone() -> None:
+async def test_a_session_cannot_be_used_by_another_node() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         first, _ = await register(leader, "n1")
         await register(leader, "n2")
@@ -145,8 +145,9 @@ async def test_a_session_is_its_nodes_alone() -> None:
                 await call
 
 
-async def test_a_node_is_not_missed_before_it_knows_that_it_is_to_beat_more_often() -> None:
-    """The only node of a cluster beats rarely; when another one joins, it is in the middle of its pause."""
+async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() -> None:
+    """A cluster's only node sends heartbeats rarely, so it is in the middle of a long interval when another node
+    joins."""
     async with leading(objects=[node("n1")]) as leader:
         first, messages = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
@@ -165,7 +166,7 @@ async def test_a_node_is_not_missed_before_it_knows_that_it_is_to_beat_more_ofte
             await asyncio.gather(watch, return_exceptions=True)
 
 
-async def test_an_agent_that_is_silent_has_time_while_its_machine_answers(
+async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_answers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "RESTART_GRACE", 0.6)
@@ -187,7 +188,7 @@ async def test_an_agent_that_is_silent_has_time_while_its_machine_answers(
         del kept
 
 
-async def test_a_machine_without_an_agent_is_followed_until_it_does_not_answer(
+async def test_the_machine_of_a_down_node_is_probed_until_it_stops_answering(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(machines, "PERIOD", 0.01)
@@ -201,7 +202,7 @@ async def test_a_machine_without_an_agent_is_followed_until_it_does_not_answer(
         return there & set(hosts)
 
     silent = NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7")
-    former = replace(node("n1"), status=silent)  # a leader before this one found it
+    former = replace(node("n1"), status=silent)  # a previous leader recorded this state
     async with leading(objects=[former, node("n2")]) as leader:
         async with (
             run_concurrently(machines.SilentMachines(leader.controller, answering).run()),
@@ -216,7 +217,9 @@ async def test_a_machine_without_an_agent_is_followed_until_it_does_not_answer(
             assert (await leader.node("n2")).status.answers
 
 
-async def test_a_machines_end_is_written_down_when_the_store_is_back(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_unreachable_machine_is_recorded_once_the_store_is_available_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(machines, "PERIOD", 0.01)
 
     async def nobody(hosts: Collection[str]) -> Collection[str]:
@@ -244,7 +247,7 @@ async def test_a_node_that_has_left_is_down_at_once() -> None:
         assert (await leader.node("n2")).status.state == NodeState.READY
 
 
-async def test_a_machine_that_shuts_down_says_so_and_is_down_when_it_has_stopped_all() -> None:
+async def test_a_node_that_shuts_down_is_marked_down_once_its_tasks_have_stopped() -> None:
     async with leading(objects=[node("n1")]) as leader:
         await anext(leader.dispatcher.session(replace(REQUEST, going_down=True), peer("n1")))
         going = await leader.node("n1")
@@ -256,7 +259,7 @@ async def test_a_machine_that_shuts_down_says_so_and_is_down_when_it_has_stopped
         assert (await leader.node("n1")).status.state == NodeState.READY
 
 
-async def test_a_silent_node_is_down_one_that_beats_is_not() -> None:
+async def test_only_a_node_that_misses_heartbeats_is_marked_down() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         _, messages = await register(leader, "n1")
         other, kept = await register(leader, "n2")
@@ -279,7 +282,7 @@ async def test_a_silent_node_is_down_one_that_beats_is_not() -> None:
         del kept
 
 
-async def test_an_own_pause_is_not_counted_against_the_nodes() -> None:
+async def test_a_pause_of_the_leader_is_not_counted_against_the_nodes() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         first, kept = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
@@ -304,7 +307,9 @@ async def test_a_cut_connection_leaves_time_for_a_restart(monkeypatch: pytest.Mo
         watch.cancel()
 
 
-async def test_a_new_leader_waits_longer_for_nodes_it_has_not_heard(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_new_leader_waits_longer_for_nodes_that_have_not_registered_yet(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     ready = replace(node("n1"), status=replace(node("n1").status, state=NodeState.READY))
     async with leading(objects=[ready]) as leader:
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
@@ -312,11 +317,11 @@ async def test_a_new_leader_waits_longer_for_nodes_it_has_not_heard(monkeypatch:
         watch.cancel()
 
 
-async def test_a_node_that_comes_back_while_another_is_declared_stays_ready() -> None:
+async def test_a_node_that_returns_while_another_is_being_marked_down_stays_ready() -> None:
     async with leading(objects=[node("n1"), node("n2")]) as leader:
         _, kept = await register(leader, "n1")
         _, also = await register(leader, "n2")
-        leader.store.latency = lambda: 0.15  # the first declaration takes its time
+        leader.store.latency = lambda: 0.15  # marking the first node down takes a while
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         down = asyncio.ensure_future(until_down(leader, "n1"))
         await asyncio.sleep(0.35)
@@ -339,7 +344,7 @@ async def assignments(leader: Leader, session: SessionMessage, node_id: str) -> 
     )
 
 
-async def test_first_everything_then_what_changes_in_order() -> None:
+async def test_assignments_start_with_a_full_set_and_continue_with_ordered_deltas() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1", TaskState.ASSIGNED)]) as leader:
         session, kept = await register(leader, "n1")
         stream = await assignments(leader, session, "n1")
@@ -355,7 +360,7 @@ async def test_first_everything_then_what_changes_in_order() -> None:
         del kept
 
 
-async def test_a_stopping_tasks_node_is_told_when_the_others_do_not_send_to_it_any_more() -> None:
+async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it() -> None:
     network = Network(id="net", spec=NetworkSpec(name="net"))
     on_it = (NetworkAttachment(network_id="net", addresses=("10.0.0.2/24",)),)
     tasks = [replace(task(f"t{n}", f"n{n}"), networks=on_it) for n in (1, 2)]
@@ -378,7 +383,7 @@ async def test_a_stopping_tasks_node_is_told_when_the_others_do_not_send_to_it_a
         await other.aclose()
 
 
-async def test_secrets_come_in_clear_and_only_those_of_the_nodes_tasks() -> None:
+async def test_a_node_gets_only_its_own_tasks_secrets_decrypted() -> None:
     mine, other = (
         Secret(id=i, spec=SecretSpec(name=i, data=b"sealed:" + i.encode())) for i in ("mine", "other")
     )
@@ -412,7 +417,7 @@ async def test_a_second_stream_takes_over_and_outlives_the_first() -> None:
         del kept
 
 
-async def test_an_agent_that_does_not_read_is_cut_off_and_nobody_else(
+async def test_only_the_agent_that_does_not_read_is_disconnected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "QUEUE", 3)
@@ -440,7 +445,7 @@ async def report(
     )
 
 
-async def test_reports_are_committed_when_they_are_answered() -> None:
+async def test_status_reports_are_committed_before_they_are_acknowledged() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1", TaskState.ASSIGNED)]) as leader:
         session, kept = await register(leader, "n1")
         await report(
@@ -452,7 +457,7 @@ async def test_reports_are_committed_when_they_are_answered() -> None:
         del kept
 
 
-async def test_a_node_reports_on_its_own_tasks_alone() -> None:
+async def test_a_node_can_report_only_on_its_own_tasks() -> None:
     async with leading(objects=[node("n1"), task("t1", "n1"), task("t2", "n2")]) as leader:
         session, kept = await register(leader, "n1")
         failed = TaskStatus(state=TaskState.FAILED)
@@ -463,7 +468,7 @@ async def test_a_node_reports_on_its_own_tasks_alone() -> None:
         del kept
 
 
-async def test_figures_are_kept_of_own_running_tasks_until_they_end() -> None:
+async def test_usage_stats_are_kept_only_for_a_nodes_own_running_tasks() -> None:
     async with leading(
         objects=[node("n1"), task("t1", "n1"), task("t2", "n2"), task("t3", "n1", TaskState.FAILED)]
     ) as leader:
@@ -488,7 +493,7 @@ async def test_a_removed_node_loses_its_session() -> None:
             await beat(leader, session, "n1")
 
 
-async def test_without_the_lead_nobody_registers() -> None:
+async def test_registration_fails_without_leadership() -> None:
     async with leading(objects=[node("n1")]) as leader:
         leader.task.cancel()
         await asyncio.wait({leader.task})
@@ -518,7 +523,7 @@ def test_observed_states_only_move_forward(old: TaskState, new: TaskState, kept:
     assert merged(TaskStatus(state=old), TaskStatus(state=new)).state == kept
 
 
-def test_news_of_the_same_state_are_taken() -> None:
+def test_a_newer_status_with_the_same_state_is_accepted() -> None:
     new = TaskStatus(state=S.RUNNING, message="healthy")
     assert merged(TaskStatus(state=S.RUNNING), new) == new
 

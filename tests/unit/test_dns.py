@@ -62,14 +62,14 @@ def found(record: dnslib.DNSRecord) -> list[str]:
         ("9.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa", "PTR", ["both.front."]),
     ],
 )
-def test_answers(name: str, kind: str, expected: list[str]) -> None:
+def test_known_names_are_resolved(name: str, kind: str, expected: list[str]) -> None:
     record = ask(name, kind)
     assert record.header.rcode == 0 and record.header.aa and record.header.ra
     assert found(record) == expected
     assert all(answer.ttl <= 5 for answer in record.rr)
 
 
-def test_unknown_address_of_ours_does_not_exist_and_others_are_forwarded() -> None:
+def test_an_unknown_overlay_address_is_nxdomain_and_other_queries_are_forwarded() -> None:
     assert ask("77.1.0.10.in-addr.arpa", "PTR").header.rcode == dns.NXDOMAIN
     for name, kind in (("example.com", "A"), ("7.2.0.192.in-addr.arpa", "PTR"), ("x.in-addr.arpa", "PTR")):
         assert (
@@ -77,12 +77,12 @@ def test_unknown_address_of_ours_does_not_exist_and_others_are_forwarded() -> No
         )
 
 
-def test_addresses_take_turns() -> None:
+def test_addresses_rotate_round_robin() -> None:
     assert {found(ask("many", limit=65535, turn=turn))[0] for turn in range(100)} == set(ZONE.names["many"])
     assert sorted(found(ask("many", limit=65535, turn=7))) == sorted(ZONE.names["many"])
 
 
-def test_too_long_for_udp_is_as_much_as_fits_with_the_truncation_bit() -> None:
+def test_a_response_too_long_for_udp_is_truncated_and_flagged() -> None:
     plain = ask("many")
     assert plain.header.tc and len(plain.rr) == 30
     assert len(plain.pack()) <= 512
@@ -110,7 +110,7 @@ def test_malformed_queries_get_an_error(data: bytes, code: int) -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"\x12\x34", b"\x12\x34\x81\x80" + bytes(8)])
-def test_garbage_and_answers_are_not_answered(data: bytes) -> None:
+def test_garbage_and_responses_get_no_reply(data: bytes) -> None:
     with pytest.raises(dns.Malformed) as caught:
         dns.parse(data)
     assert caught.value.reply == b""
@@ -118,7 +118,7 @@ def test_garbage_and_answers_are_not_answered(data: bytes) -> None:
 
 @settings(max_examples=100)
 @given(st.binary(max_size=80))
-def test_no_input_does_more_than_be_refused(data: bytes) -> None:
+def test_random_input_is_parsed_or_refused_without_a_crash(data: bytes) -> None:
     for packet in (data, b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + data):
         try:
             query = dns.parse(packet)

@@ -1,4 +1,4 @@
-"""Every command, short name, flag and default of docker's client is pyswarm's too, or is named here with the reason."""
+"""pyswarm has every command, alias, flag and default of Docker's client, except those listed here with a reason."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ DIFFERENT: dict[tuple[str, str], str] = {
 }
 """Flags that differ in their default."""
 NO_DEFAULT = ("[]", "map[]", "hides intermediate images", "shows just running")
-"""What docker's help calls a default and is none."""
+"""Zero values that Docker's help prints as defaults."""
 
 
 def find(*path: str) -> click.Command | None:
@@ -44,7 +44,7 @@ def options(command: click.Command) -> dict[str, click.Option]:
 
 
 @pytest.mark.parametrize("name", list(RECORDED))
-def test_command_and_other_names(name: str) -> None:
+def test_every_docker_command_and_alias_exists(name: str) -> None:
     names = [name, *RECORDED[name]["aliases"]]
     missing = [each for each in names if find(*each.split()) is None and each not in OTHER_NAMES]
     command = find(*name.split())
@@ -55,14 +55,14 @@ def test_command_and_other_names(name: str) -> None:
 
 
 def _kind(option: click.Option, recorded: dict[str, str]) -> bool:
-    """Whether the flag takes a value, or several, where docker's does."""
+    """Check that the flag takes a value, or can be repeated, wherever Docker's flag does."""
     if option.is_flag != (recorded["type"] == ""):
         return False
     return option.multiple or recorded["type"] not in ("list", "strings")
 
 
 UPDATES = ("swarm update", "swarm ca")
-"""Commands whose flags change nothing unless they are given, whatever docker's help says of defaults."""
+"""Commands whose flags have no effect unless they are given, whatever default Docker's help shows."""
 
 
 def _default(option: click.Option, recorded: str) -> bool:
@@ -73,7 +73,7 @@ def _default(option: click.Option, recorded: str) -> bool:
 
 
 @pytest.mark.parametrize("name", list(RECORDED))
-def test_flags(name: str) -> None:
+def test_every_docker_flag_exists_with_its_type_and_default(name: str) -> None:
     command = find(*name.split())
     assert command is not None
     if refused(command):
@@ -94,7 +94,7 @@ def test_flags(name: str) -> None:
     assert wrong == []
 
 
-def test_differences_are_still_some() -> None:
+def test_the_listed_differences_still_exist() -> None:
     for name, flag in DIFFERENT:
         option = options(find(*name.split()) or cli)[flag]
         assert not _default(option, RECORDED[name]["flags"][flag]["default"]), (name, flag)

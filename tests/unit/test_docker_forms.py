@@ -24,7 +24,7 @@ NOUNS = (
 DISK = {"images": {"size": 0}, "volumes": {"sizes": {}}}
 
 
-async def test_answers_have_every_field_with_its_type(tmp_path: Path) -> None:
+async def test_responses_have_every_field_with_its_type(tmp_path: Path) -> None:
     standalone = Service(id="h" * 25, spec=ServiceSpec(name="by-hand", standalone="keep", stopped=True))
     objects = (Cluster(id="c" * 25), Node(id="n" * 25), standalone, *world(0.0))
     async with rest_over(tmp_path, *objects) as rest:
@@ -56,5 +56,5 @@ async def test_answers_have_every_field_with_its_type(tmp_path: Path) -> None:
         ([], ": [] is no object"),
     ],
 )
-def test_what_is_not_as_docker_says_is_found(value: object, told: str) -> None:
+def test_the_schema_check_detects_mismatches(value: object, told: str) -> None:
     assert list(problems(json.loads(json.dumps(value)), "RestartPolicy")) == [told]

@@ -46,7 +46,7 @@ NODES = {
 }
 
 
-def test_tasks_with_the_socket_go_where_somebody_answers() -> None:
+def test_tasks_that_mount_the_socket_are_placed_on_nodes_that_provide_it() -> None:
     state = State(SeededIds(1))
     asked = request_of(Task(id="t", spec=SPEC), state.view)
     service = Service(id="s", spec=ServiceSpec(name="agent", task=SPEC, mode=ServiceMode(kind="global")))
@@ -74,7 +74,7 @@ async def leader() -> AsyncGenerator[Leader]:
 
 
 class Engine:
-    """Answers each line with itself in capitals, and the end of the input with `bye`."""
+    """A fake server that echoes each line in upper case, and replies to the end of the input with `bye`."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -94,7 +94,7 @@ class Engine:
 
 
 def relay_of(leader: Leader, node_id: str, path: Path) -> DockerRelay:
-    """A worker's socket, with the managers at hand."""
+    """Serve a worker's Docker socket, connected directly to the managers."""
     door = DockerSocket(leader.controller, path / "engine.sock")
 
     async def dial(pieces: AsyncIterator[bytes], task_id: str) -> AsyncGenerator[bytes]:
@@ -149,8 +149,10 @@ async def test_a_worker_that_is_allowed_reaches_the_managers_socket(leader: Lead
 @pytest.mark.parametrize(
     ("node_id", "why"), [("w2", "may not use the managers' socket"), ("w1", "no task on this node mounts")]
 )
-async def test_others_are_refused_in_words(leader: Leader, tmp_path: Path, node_id: str, why: str) -> None:
-    await leader.put(task("t1", "w1"))  # which mounts nothing
+async def test_other_workers_get_an_error_that_explains_the_refusal(
+    leader: Leader, tmp_path: Path, node_id: str, why: str
+) -> None:
+    await leader.put(task("t1", "w1"))  # a task that does not mount the socket
     async with (
         serving(relay_of(leader, node_id, tmp_path), tmp_path),
         connected(tmp_path) as (reader, writer),

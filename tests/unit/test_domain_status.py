@@ -99,7 +99,7 @@ async def test_a_stack_operator_sees_and_renews_only_their_own_domains() -> None
             await swarm.api.list(ListRequest(kind="certificate"), ROOT)
 
 
-async def test_metrics_tell_when_a_certificate_expires() -> None:
+async def test_metrics_report_when_a_certificate_expires() -> None:
     async with cluster(*OBJECTS[1:]) as swarm:
         domains = (await swarm.api.domains(Empty(), ROOT)).domains
     found = samples(exposition(Figures(info=InfoResponse(), domains=domains)).decode())

@@ -251,7 +251,7 @@ def test_the_first_domain_replaces_only_tasks_that_the_proxy_cannot_reach():
     assert same_work(replace(task, endpoint=EndpointSpec(ports=(PortConfig(target_port=80),))), spec)
 
 
-def test_so_does_the_first_published_port():
+def test_the_first_published_port_replaces_only_tasks_that_are_not_on_the_ingress_network():
     [task] = rounds.tasks_of(owner := rounds.service("web"), 1)
     first, other = (EndpointSpec(ports=(PortConfig(target_port=port),)) for port in (80, 81))
     spec = replace(owner.spec, endpoint=first)
@@ -301,7 +301,7 @@ def test_private_ports_are_stable_and_are_not_reused_soon():
     assert assign({a: 1024, b: 65535}, {a, b, c}) == {a: 1024, b: 65535, c: 1025}
 
 
-def test_the_private_port_of_a_lost_task_leads_nowhere():
+def test_the_private_port_of_a_lost_task_is_unmapped():
     node = Node(
         id="n", addr="192.0.2.1", underlay_mtu=1500, host_address="169.254.1.1", fabric_address="169.254.1.2"
     )

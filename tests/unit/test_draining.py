@@ -42,7 +42,7 @@ def told_to(task: Task, desired: TaskState = S.SHUTDOWN) -> Changed:
 def begin(
     draining: ConnectionDraining, *changes: Changed, deaf: Iterable[str] = (), **deltas: Assignments
 ) -> Mapping[str, tuple[int, tuple[str, ...]]]:
-    """What each node is asked to acknowledge, and which of its tasks are released at once."""
+    """Return what each node is asked to acknowledge, and which of its tasks are released immediately."""
     told = draining.begin(changes, deltas, deaf)
     assert {id: replace(delta, acknowledge=0, released=()) for id, delta in told.items()} == deltas
     return {id: (delta.acknowledge, delta.released) for id, delta in told.items()}
@@ -58,20 +58,20 @@ def test_released_when_the_last_node_has_applied_its_tables() -> None:
     assert draining.applied("b", 1) == {}, "it is told once"
 
 
-def test_released_at_once_when_nobody_else_sends() -> None:
+def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
     assert begin(ConnectionDraining(), told_to(running()), own=NEWS, c=OTHERS) == {
         "own": (0, ("t",)),
         "c": (0, ()),
     }
 
 
-def test_a_node_that_is_not_connected_never_says_so() -> None:
+def test_a_disconnected_node_prevents_an_early_release() -> None:
     draining = ConnectionDraining()
     assert begin(draining, told_to(running()), own=NEWS, a=NEWS, deaf=["away"])["own"] == (0, ())
     assert draining.applied("a", 1) == {}
 
 
-def test_later_news_speak_for_earlier_ones_and_not_the_other_way() -> None:
+def test_acknowledging_a_later_table_covers_earlier_ones_but_not_the_reverse() -> None:
     draining = ConnectionDraining()
     begin(draining, told_to(running("t1")), own=NEWS, a=NEWS)
     begin(draining, told_to(running("t2", "other")), own=NEWS, a=NEWS)
@@ -98,5 +98,5 @@ def test_a_task_that_has_ended_is_forgotten(end: Task | None) -> None:
     ],
     ids=["it is new", "it goes on", "it got no requests yet", "it was told before"],
 )
-def test_no_farewell(changed: Changed) -> None:
+def test_other_task_changes_need_no_draining(changed: Changed) -> None:
     assert begin(ConnectionDraining(), changed, own=NEWS, a=NEWS) == {"own": (0, ()), "a": (0, ())}

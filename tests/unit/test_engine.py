@@ -84,7 +84,7 @@ def test_a_bind_without_options_must_exist() -> None:
     assert mount == Mount(type="bind", source="/a", target="/b", bind_create_host_path=False)
 
 
-def test_pointers_are_shown_when_false() -> None:
+def test_optional_fields_are_shown_even_when_false_or_zero() -> None:
     shown = structs.container_spec(ContainerSpec(init=False, stop_grace_period=0.0))
     assert shown == {"Init": False, "StopGracePeriod": 0}
     assert structs.container_spec(ContainerSpec()) == {}
@@ -116,7 +116,7 @@ def test_counts() -> None:
 
 
 @pytest.mark.parametrize(("condition", "shown"), [("on-failure", "0/0 (1/1 completed)"), ("any", "0/1")])
-def test_what_has_run_once_and_is_done_is_missed_by_nobody(condition: str, shown: str) -> None:
+def test_a_completed_one_shot_task_is_not_counted_as_missing(condition: str, shown: str) -> None:
     policy = RestartPolicy(condition=condition)
     migrate = Service(id="s", spec=ServiceSpec(task=TaskSpec(restart=policy)))
     tasks = [
@@ -128,7 +128,7 @@ def test_what_has_run_once_and_is_done_is_missed_by_nobody(condition: str, shown
     assert structs.count_tasks(migrate, tasks[:1]) == structs.ServiceCounts(desired=1)
 
 
-def test_counts_of_a_job_are_those_of_its_run() -> None:
+def test_a_job_counts_only_the_tasks_of_its_current_run() -> None:
     job = Service(
         id="s",
         spec=ServiceSpec(mode=ServiceMode(kind="replicated-job", max_concurrent=2, total_completions=5)),
@@ -165,13 +165,13 @@ def test_bad_times_are_refused() -> None:
         parse_rfc3339("yesterday")
 
 
-def test_fields_are_found_as_go_finds_them() -> None:
+def test_field_names_are_case_insensitive_as_in_go() -> None:
     assert structs.service_spec({"Mode": {"replicated": {"replicas": 3}}}).mode.replicas == 3
     labels = structs.service_spec({"labels": {"App": "1", "app": "2"}}).labels
     assert labels == {"App": "1", "app": "2"}
 
 
-def test_defaults_that_a_client_was_shown_are_no_change() -> None:
+def test_defaults_that_a_client_sends_back_are_not_a_change() -> None:
     spec = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="nginx")))
     shown = json.loads(json.dumps(structs.service_spec_json(spec, defaults=True)))
     assert "RestartPolicy" in shown["TaskTemplate"]
@@ -181,7 +181,7 @@ def test_defaults_that_a_client_was_shown_are_no_change() -> None:
 
 
 @pytest.mark.parametrize("name", ["host", "none"])
-def test_services_are_put_on_their_nodes_own_networks(name: str) -> None:
+def test_the_host_and_none_networks_become_a_network_mode(name: str) -> None:
     spec = structs.service_spec({"TaskTemplate": {"Networks": [{"Target": name}]}})
     assert (spec.task.container.network_mode, spec.task.networks) == (name, ())
     shown = json.loads(json.dumps(structs.service_spec_json(spec)))
@@ -192,7 +192,7 @@ def test_services_are_put_on_their_nodes_own_networks(name: str) -> None:
 
 
 def test_an_image_without_a_tag_is_shown_as_it_was_named() -> None:
-    """Ansible compares it with its playbook; it is pinned beneath."""
+    """Ansible compares the name with its playbook. The stored image is still pinned to a digest."""
 
     def pinned(spec: ServiceSpec, digest: str) -> ServiceSpec:
         image = f"busybox:latest@sha256:{digest * 64}"

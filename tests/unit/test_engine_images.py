@@ -53,13 +53,13 @@ def test_filters(pairs: list[tuple[str, str]], chosen: str) -> None:
     assert "".join(each["Id"][7] for each in select_images(IMAGES, pairs, NOW)) == chosen
 
 
-def test_an_image_has_the_names_that_were_asked_for() -> None:
+def test_an_image_lists_only_the_names_that_match_the_filter() -> None:
     (found,) = select_images(IMAGES, [("reference", "web")], NOW)
     assert found["RepoTags"] == ["web:1"]
     assert found["RepoDigests"] == ["web@sha256:" + "a" * 64]
 
 
-def test_what_is_refused() -> None:
+def test_invalid_filters_are_refused() -> None:
     with pytest.raises(Invalid, match="invalid filter 'colour'"):
         select_images(IMAGES, [("colour", "red")], NOW)
     with pytest.raises(Invalid, match="dangling=maybe"):

@@ -20,7 +20,7 @@ from pyswarm.specs import ServiceSpec
 
 @dataclass
 class Leaders:
-    """What one leader after the other says until it is lost; the last one ends the stream by itself."""
+    """The messages that each leader in turn sends before it is lost. The last leader ends the stream normally."""
 
     terms: list[list[Any]]
     asked: list[Any] = field(default_factory=list[Any])
@@ -54,7 +54,7 @@ def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resuming, "PAUSE", 0.0)
 
 
-async def test_changes_that_nobody_could_tell_are_told_by_the_next_leader() -> None:
+async def test_changes_during_a_leader_change_are_sent_by_the_next_leader() -> None:
     first = [event("exists", "a"), event("exists", "b"), event("exists", "c"), SYNCED, event("remove", "c")]
     second = [event("exists", "a"), event("exists", "b", "2"), event("exists", "d")]
     leaders = Leaders([[event("exists", "a")], first, second, [*second, SYNCED, event("create", "e")]])
@@ -69,7 +69,7 @@ async def test_changes_that_nobody_could_tell_are_told_by_the_next_leader() -> N
     ]
 
 
-async def test_followed_logs_go_on_with_each_line_once() -> None:
+async def test_followed_logs_resume_without_duplicate_lines() -> None:
     def line(nanos: int, data: bytes, task: str = "t") -> LogMessage:
         return LogMessage(task_id=task, nanos=nanos * 10**9, data=data)
 
@@ -91,7 +91,7 @@ async def test_followed_logs_go_on_with_each_line_once() -> None:
         [each async for each in resuming.log_lines(cast("Client", Leaders([before, after])), LogsRequest())]
 
 
-def test_events_of_the_time_without_a_leader_are_told() -> None:
+def test_events_that_happened_without_a_leader_are_delivered() -> None:
     memory = Memory()
     for each in (event("exists", "a"), event("exists", "b"), event("exists", "c")):
         assert memory.messages(each) == []
