@@ -1,4 +1,4 @@
-"""The pure part of running etcd: versions, flags, what its log says; and the layout's parts."""
+"""The pure parts of running etcd (versions, flags, diagnosing its log), and the layout of the store's keys."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ HERE = Path("/var/lib/x")
 
 
 @pytest.mark.parametrize("version", [(3, 4, 21), (3, 4, 23), (3, 5, 6), (3, 5, 16), (3, 6, 1)])
-def test_good_versions(version: tuple[int, int, int]) -> None:
+def test_supported_etcd_versions(version: tuple[int, int, int]) -> None:
     check_version(version)
 
 
@@ -37,7 +37,7 @@ def test_good_versions(version: tuple[int, int, int]) -> None:
         ((4, 0, 0), "too new"),
     ],
 )
-def test_bad_versions(version: tuple[int, int, int], reason: str) -> None:
+def test_unsupported_etcd_versions(version: tuple[int, int, int], reason: str) -> None:
     with pytest.raises(Fatal, match=reason) as caught:
         check_version(version)
     assert ".".join(map(str, version)) in str(caught.value)
@@ -60,7 +60,9 @@ def test_bad_versions(version: tuple[int, int, int], reason: str) -> None:
         ("3.6.1", (3, 8, 0), r"install 3\.7 before 3\.8\.0"),
     ],
 )
-def test_whose_data_can_be_read(former: str, version: tuple[int, int, int], way_out: str) -> None:
+def test_data_of_an_incompatible_etcd_version_is_refused(
+    former: str, version: tuple[int, int, int], way_out: str
+) -> None:
     if not way_out:
         return check_data(former, version)
     with pytest.raises(Fatal, match=way_out):
@@ -68,7 +70,7 @@ def test_whose_data_can_be_read(former: str, version: tuple[int, int, int], way_
     return None
 
 
-def test_who_can_join_whom() -> None:
+def test_an_incompatible_etcd_version_cannot_join() -> None:
     check_group("m3", "3.4.23", {"m1": "3.4.30", "m2": "3.5.16"})
     check_group("m3", "3.5.16", {"m1": "3.4.23"})
     check_group("m3", "3.4.23", {"m1": ""})
@@ -79,7 +81,7 @@ def test_who_can_join_whom() -> None:
         check_group("m3", "3.6.1", {"m1": "3.4.23"})
 
 
-def test_version_is_read_from_the_answer() -> None:
+def test_the_version_is_parsed_from_etcds_output() -> None:
     assert parse_version("etcd Version: 3.4.23\nGit SHA: x\nGo Version: go1.19.8\n") == (3, 4, 23)
     with pytest.raises(Fatal, match="is that etcd"):
         parse_version("bash: etcd: command not found")
@@ -122,7 +124,7 @@ def test_flags_of_a_joining_member_and_of_ipv6() -> None:
     assert "force-new-cluster" in found
 
 
-def test_flags_that_newer_versions_call_otherwise() -> None:
+def test_flags_that_newer_etcd_versions_have_renamed() -> None:
     config = EtcdConfig(name="m1", directory=HERE, address="10.0.0.1")
     assert "experimental-peer-skip-client-san-verification" in flags(config, (3, 5, 16))
     new = flags(config, (3, 6, 1))
@@ -177,7 +179,7 @@ def test_flags_that_newer_versions_call_otherwise() -> None:
         ('{"level":"fatal","msg":"something new"}', Unavailable, "something new"),
     ],
 )
-def test_log_is_understood(line: str, error: type[Exception], reason: str) -> None:
+def test_etcd_errors_are_diagnosed_from_its_log(line: str, error: type[Exception], reason: str) -> None:
     found = diagnose('{"level":"warn","msg":"before"}\n' + line, HERE)
     assert type(found) is error
     assert reason in str(found)
@@ -189,7 +191,7 @@ def test_log_is_understood(line: str, error: type[Exception], reason: str) -> No
     "log",
     ["", '{"level":"info","msg":"sta', '{"level":"fatal","msg":"failed to save","error":"write wal: no sp'],
 )
-def test_a_full_disk_is_named_wherever_it_cut_the_log_off(log: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_is_recognized_in_a_truncated_log(log: str, monkeypatch: pytest.MonkeyPatch) -> None:
     full = os.statvfs_result((4096, 4096, 1000, 0, 0, 100, 50, 50, 0, 255))
     monkeypatch.setattr(os, "statvfs", lambda _: full)
     found = diagnose(log, HERE)
@@ -215,7 +217,7 @@ def test_keys() -> None:
     assert successor(b"/p/obj/") == b"/p/obj0"
 
 
-def test_kinds_that_0_2_0_lacks_are_stored_where_its_leader_does_not_read() -> None:
+def test_kinds_unknown_to_0_2_0_are_stored_outside_the_prefix_that_it_reads() -> None:
     keys = Keys("/p")
     key, (start, end) = keys.object("certificate", "*.example.com"), keys.range(None)
     assert not key.startswith(b"/p/obj/")
@@ -230,7 +232,7 @@ def steps(
     return [(s.name, s.before, s.after) for s in found]
 
 
-def test_name_steps() -> None:
+def test_steps_that_reserve_and_release_unique_names() -> None:
     assert steps([Put(Task(id="t"))]) == []
     assert steps([Put(web("s", "a"))]) == [("a", "", "s")]
     assert steps([Put(web("s", "a", 3))]) == [("a", "s", "s")]
@@ -239,7 +241,7 @@ def test_name_steps() -> None:
     assert steps([Put(web("s", "b", 3))], {("service", "s"): "a"}) == [("a", "s", ""), ("b", "", "s")]
 
 
-def test_parts_are_whole_and_within_limits() -> None:
+def test_large_writes_are_split_into_parts_within_the_limits() -> None:
     tasks: list[Change] = [Put(Task(id=f"t{n}")) for n in range(25)]
     parts = list(in_parts(tasks, operations=10))
     assert [len(part) for part in parts] == [10, 10, 5]
@@ -252,7 +254,7 @@ def test_parts_are_whole_and_within_limits() -> None:
     assert list(in_parts([])) == []
 
 
-def test_the_clusters_settings_for_the_log_are_kept_for_the_next_start(tmp_path: Path) -> None:
+def test_raft_log_settings_are_saved_for_the_next_start(tmp_path: Path) -> None:
     config = EtcdConfig(name="m1", directory=HERE, address="10.0.0.1")
     assert log_settings.kept(tmp_path) == RaftSettings()
     assert flags(config)["snapshot-count"] == "10000" and "max-snapshots" not in flags(config)

@@ -43,7 +43,7 @@ def server(servers: list[CfsslServer]) -> Iterator[CfsslServer]:
 
 
 def outside(server: CfsslServer, certs: Path | None = None) -> tuple[Authority, Cluster]:
-    """A cluster whose certificates that CA signs."""
+    """Return a cluster whose certificates are signed by the given external CA."""
     authority = Authority(Sealer(new_key()), SystemClock(), Cfssl(certs))
     return authority, authority.create_cluster("c1", ClusterSpec(external_cas=(server.spec,)))
 
@@ -52,7 +52,7 @@ def request() -> str:
     return pki.create_request(pki.new_key()).decode()
 
 
-def test_it_is_asked_as_swarmkit_asks_and_signs(server: CfsslServer, tmp_path: Path) -> None:
+def test_the_external_ca_gets_swarmkits_request_and_signs_it(server: CfsslServer, tmp_path: Path) -> None:
     own = pki.issue(server.root, pki.Subject("m9", "manager", "c1"), time.time())
     (tmp_path / "node.pem").write_bytes(own.cert)
     (tmp_path / "node.key").write_bytes(own.key)
@@ -68,7 +68,7 @@ def test_it_is_asked_as_swarmkit_asks_and_signs(server: CfsslServer, tmp_path: P
     assert server.callers == ["m9"], "the manager shows its own certificate"
 
 
-async def test_workers_and_people_get_theirs_too(server: CfsslServer) -> None:
+async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> None:
     authority, cluster = outside(server)
     cert = await authority.sign_soon(cluster, request(), Node(id="w1"))
     assert pki.identity(cert).role == "worker"
@@ -126,7 +126,7 @@ BAD: dict[str, tuple[Answer, str]] = {
 
 
 @pytest.mark.parametrize("case", list(BAD))
-def test_answers_that_are_not_believed(servers: list[CfsslServer], server: CfsslServer, case: str) -> None:
+def test_invalid_responses_are_rejected(servers: list[CfsslServer], server: CfsslServer, case: str) -> None:
     answer, words = BAD[case]
 
     def bad(body: dict[str, Any]) -> tuple[int, bytes]:
@@ -138,8 +138,8 @@ def test_answers_that_are_not_believed(servers: list[CfsslServer], server: Cfssl
         authority.sign(cluster, request(), MANAGER)
 
 
-def test_one_that_is_not_the_roots_is_not_talked_to(servers: list[CfsslServer]) -> None:
-    """Somebody in between, with a certificate of another CA."""
+def test_a_server_with_an_untrusted_certificate_gets_no_request(servers: list[CfsslServer]) -> None:
+    """Simulates a man in the middle, with a certificate from another CA."""
     real, liar = servers
     liar.requests.clear()
     authority, cluster = outside(real)
@@ -149,7 +149,7 @@ def test_one_that_is_not_the_roots_is_not_talked_to(servers: list[CfsslServer]) 
     assert liar.requests == []
 
 
-def test_the_next_one_is_asked_when_one_is_away(server: CfsslServer) -> None:
+def test_the_next_ca_is_tried_when_one_is_down(server: CfsslServer) -> None:
     authority, cluster = outside(server)
     away = ExternalCA(url="https://127.0.0.1:1/", ca_cert=server.root.cert.decode())
     both = ClusterSpec(external_cas=(away, server.spec))
@@ -160,8 +160,8 @@ def test_the_next_one_is_asked_when_one_is_away(server: CfsslServer) -> None:
         authority.sign(none, request(), MANAGER)
 
 
-def test_a_root_goes_outside_and_comes_back(server: CfsslServer) -> None:
-    """Rotation from a root of our own to an external one, and from that to our own: each vouches for the next."""
+def test_the_root_rotates_to_an_external_ca_and_back(server: CfsslServer) -> None:
+    """Rotates from a built-in root to an external one and back. Each root cross-signs the next."""
     authority = Authority(Sealer(new_key()), SystemClock())
     inside = authority.create_cluster("c1", ClusterSpec())
     cert = server.root.cert.decode()
@@ -186,7 +186,7 @@ def test_a_root_goes_outside_and_comes_back(server: CfsslServer) -> None:
         authority.begin_rotation(away, other)
 
 
-def test_the_option(tmp_path: Path) -> None:
+def test_the_external_ca_option_is_parsed(tmp_path: Path) -> None:
     root = pki.create_root(time.time()).cert.decode()
     (tmp_path / "ca.pem").write_text(root)
     found = parse(f"protocol=cfssl,url=https://ca:8888/sign,cacert={tmp_path}/ca.pem")

@@ -22,7 +22,7 @@ def _task(id: str, *volumes: str, slot: int = 1, state: TaskState = TaskState.RU
     return Task(id=id, slot=slot, spec=spec, status=TaskStatus(state=state))
 
 
-def test_what_goes_on_elsewhere_ends_here() -> None:
+def test_tasks_that_fail_over_are_stopped_on_an_isolated_node() -> None:
     tasks = [
         _task("db", "data"),
         _task("both", "slow", "data"),

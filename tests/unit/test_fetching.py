@@ -22,7 +22,7 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
 
 
 def comes(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
-    """How this machine got its pyswarm."""
+    """Set the source from which pyswarm appears to have been installed."""
     monkeypatch.setattr(packing, "installed", lambda: Installed(kind, "1.0", "/x", "debian12_amd64"))  # type: ignore[arg-type]
     monkeypatch.setattr(packing, "origin", lambda: origin)
 
@@ -38,12 +38,12 @@ def comes(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
         ),
     ],
 )
-def test_pip_is_asked_for_it_where_it_came_from(origin: dict[str, Any], asked: list[str]) -> None:
+def test_pip_downloads_from_the_original_source(origin: dict[str, Any], asked: list[str]) -> None:
     assert fetching.wanted("2.0", origin)[0] == asked
 
 
 def wheel(index: Path, name: str, version: str, needs: str = "", tag: str = "py3-none-any") -> Path:
-    """Put one into an index: a folder for each project (PEP 503)."""
+    """Add a wheel to a package index, which has a folder for each project (PEP 503)."""
     place = index / name
     place.mkdir(parents=True, exist_ok=True)
     stem = f"{name.replace('-', '_')}-{version}"
@@ -62,7 +62,7 @@ def wheel(index: Path, name: str, version: str, needs: str = "", tag: str = "py3
 
 
 def node_takes(choice: WheelChoice) -> list[str]:
-    """Revise the choice until this machine's pip, which stands for a node's, accepts it."""
+    """Revise the choice of wheels until this machine's pip, acting as a node's, accepts it."""
     while True:
         try:
             installing.check([str(file) for file in choice.files])
@@ -107,7 +107,7 @@ def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         chosen(["97.0"], tmp_path)
 
 
-def test_apt_looks_again_for_a_version_that_it_does_not_know(
+def test_apt_updates_its_lists_for_an_unknown_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     comes(monkeypatch, "deb")
@@ -145,7 +145,7 @@ def test_apt_looks_again_for_a_version_that_it_does_not_know(
         chosen(["97.0"], tmp_path)
 
 
-def test_no_index_is_asked_for_what_came_from_a_folder(
+def test_an_installation_from_a_folder_does_not_query_an_index(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     comes(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})

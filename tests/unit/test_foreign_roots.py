@@ -37,7 +37,7 @@ def root(
     begins: float = -1,
     issuer: str = "our own",
 ) -> pki.KeyPair:
-    """As somebody makes one with openssl: nothing but what is asked for."""
+    """Create a root CA as a user would with openssl, with only the requested extensions."""
     now = time.time()
     name, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)]) for text in ("our own", issuer))
     builder = (
@@ -78,7 +78,7 @@ def authority() -> Authority:
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_it_is_refused(authority: Authority, case: str) -> None:
+def test_an_unusable_root_is_refused(authority: Authority, case: str) -> None:
     make, words = REFUSED[case]
     brought, cluster = make(), authority.create_cluster("c1", ClusterSpec())
     with pytest.raises(Invalid, match=words):
@@ -90,7 +90,9 @@ def test_it_is_refused(authority: Authority, case: str) -> None:
 
 
 @pytest.mark.parametrize("extensions", [(), (usage(signs=True),)], ids=["plain", "with its usage"])
-def test_what_openssl_makes_is_taken(authority: Authority, extensions: tuple[x509.KeyUsage, ...]) -> None:
+def test_a_root_made_by_openssl_is_accepted(
+    authority: Authority, extensions: tuple[x509.KeyUsage, ...]
+) -> None:
     brought, cluster = root(*extensions), authority.create_cluster("c1", ClusterSpec())
     request = RotateCARequest(cert=brought.cert.decode(), key=brought.key.decode())
     assert authority.begin_rotation(cluster, request).root_ca.rotation is not None

@@ -1,4 +1,4 @@
-"""A port out of a range, for `docker run -p`."""
+"""Choosing a free port from a range, for `docker run -p`."""
 
 from __future__ import annotations
 

@@ -185,7 +185,7 @@ def test_path_tag_variables_and_credentials(swarm, repository, project):  # noqa
     assert (listed.inputs, listed.webhook_key) == (b"", b"")
 
 
-def test_a_broken_commit_is_reported_once_and_an_outage_of_the_server_is_overcome(swarm, repository):
+def test_a_broken_commit_is_reported_once_and_deploys_resume_after_a_server_outage(swarm, repository):
     repository.push("First", compose(1))
     connect(swarm, repository, "--poll", "1s")
     swarm._call(lambda tx: tx.put(Channel(id="ops")))

@@ -1,4 +1,4 @@
-"""Go templates: what docker's own client answered to each of these, and the rest of the language."""
+"""Go templates: output recorded from Docker's client, and the rest of the template language."""
 
 from __future__ import annotations
 
@@ -184,7 +184,7 @@ def test_methods_take_arguments() -> None:
         render("{{.Label}}", row)
 
 
-def test_a_struct_knows_its_empty_fields_and_no_others() -> None:
+def test_a_struct_has_empty_declared_fields_and_rejects_unknown_ones() -> None:
     struct = Struct({"A": 1}, {"B": ""}, "swarm.Thing")
     assert render("{{.A}}[{{.B}}]", struct) == "1[]"
     assert to_json(struct) == '{"A":1}'
@@ -230,6 +230,6 @@ def test_a_template_is_parsed_once_and_run_often() -> None:
     assert [template.execute(number) for number in (1, 2)] == ["1", "2"]
 
 
-def test_endless_templates_end() -> None:
+def test_infinite_template_recursion_is_stopped() -> None:
     with pytest.raises(TemplateError, match="maximum template depth"):
         render('{{define "x"}}{{template "x" .}}{{end}}{{template "x" .}}', {})

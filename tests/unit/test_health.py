@@ -36,7 +36,7 @@ def disk(**changes: object) -> tuple[Disk, ...]:
     return (replace(WELL.disks[0], **changes),)  # type: ignore[arg-type]  # a table of fields
 
 
-def test_nothing_is_wrong_with_a_machine_that_is_well() -> None:
+def test_a_healthy_machine_has_no_findings() -> None:
     assert checks.findings(WELL) == ()
     assert checks.findings(MachineState(now=0.0)) == (), "what is not known is no fault"
 
@@ -74,7 +74,7 @@ def test_nothing_is_wrong_with_a_machine_that_is_well() -> None:
         ),
     ],
 )
-def test_each_fault_has_its_finding_and_a_way_out(
+def test_each_fault_has_a_finding_and_a_fix(
     changes: dict[str, object], check: str, severe: bool, words: str
 ) -> None:
     (found,) = checks.findings(replace(WELL, **changes))  # type: ignore[arg-type]  # a table of fields
@@ -90,7 +90,7 @@ def test_small_and_large_disks_are_full_at_different_shares() -> None:
     assert checks.findings(replace(WELL, disks=(large,))) == ()
 
 
-def test_nameservers_are_asked() -> None:
+def test_unresponsive_nameservers_are_detected() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
         server.bind(("127.0.0.1", 0))
         port = server.getsockname()[1]
@@ -106,7 +106,7 @@ def test_nameservers_are_asked() -> None:
     assert nameservers.silent(["127.0.0.1"], port) == ["127.0.0.1"], "nobody listens any more"
 
 
-def test_etcd_is_read_by_its_own_metrics() -> None:
+def test_etcds_state_is_read_from_its_metrics() -> None:
     told = """# HELP etcd_server_has_leader Whether or not a leader exists.
 etcd_server_has_leader 1
 etcd_server_quota_backend_bytes 8.589934592e+09
@@ -119,7 +119,7 @@ etcd_disk_wal_fsync_duration_seconds_count 100
     assert read(told) == Store(leads=True, size=20480, quota=8 * GIB, slow=0.25)
 
 
-def test_this_machine_can_be_asked() -> None:
+def test_facts_are_gathered_from_this_machine() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         here = Way(name="here", address="127.0.0.1", port=server.getsockname()[1])
         found = facts.gather(None, 5.0, 3.0, [here])
@@ -142,13 +142,13 @@ def node(name: str, reachability: str = "", **description: object) -> Node:
     )
 
 
-def test_an_unhealthy_node_takes_no_tasks_and_says_why() -> None:
+def test_an_unhealthy_node_gets_no_tasks_and_the_reason_is_reported() -> None:
     full = Finding(check="disk", text="full", severe=True)
     assert str(ready(Static(), node("a", findings=(full,)))) == "unhealthy (disk)"
     assert ready(Static(), node("a", findings=(replace(full, severe=False),))) is None
 
 
-def test_what_only_all_nodes_together_tell() -> None:
+def test_findings_that_compare_all_nodes() -> None:
     nodes = [
         node("a", "reachable"),
         node("b", "unreachable", engine_version="1"),
@@ -160,7 +160,7 @@ def test_what_only_all_nodes_together_tell() -> None:
     assert list(of_cluster([node("a", "reachable", engine_version="1")])) == []
 
 
-def test_a_report_with_problems_does_not_end_with_good_news() -> None:
+def test_a_report_with_problems_ends_with_their_count() -> None:
     report = {"m1": [Finding(check="disk", text="full")], "between the nodes": []}
     lines = list(doctor.format_report(report))
     assert (lines[0], *lines[-2:]) == ("m1: 1 problem", "between the nodes: no problems", "Found 1 problem.")

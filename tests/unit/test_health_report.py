@@ -9,7 +9,7 @@ from pyswarm.api.node_commands import Examine
 from pyswarm.host.nodeconfig import NodeConfig
 
 
-async def test_findings_come_and_go(monkeypatch):
+async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
     well = facts.MachineState(now=0.0, nameservers=("192.0.2.1",))
     machine, now = replace(well, silent_nameservers=("192.0.2.1",)), 0.0
 

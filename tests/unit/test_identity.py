@@ -46,7 +46,7 @@ STATUS = ManagerStatus(raft_id="a")
         ("worker", None, "worker", "worker"),
     ],
 )
-def test_a_manager_stays_one_until_raft_has_let_it_go(
+def test_a_demoted_node_stays_a_manager_until_it_is_removed_from_raft(
     spec: str, status: ManagerStatus | None, now: str, wanted: str
 ) -> None:
     node = Node(id="n", spec=replace(NodeSpec(), role=spec), manager_status=status)  # type: ignore[arg-type]
@@ -93,8 +93,8 @@ def ca(tmp_path: Path) -> Ca:
 async def renewed(
     ca: Ca, age: float, known: str | None = None, role: pki.Role = "worker"
 ) -> tuple[list[str], NodeConfig]:
-    """The requests that an agent makes whose certificate is that old, and its settings afterwards. The managers
-    know it by its serial, or by `known`."""
+    """Run an agent whose certificate has the given age, and return its renewal requests and its settings afterwards.
+    The managers have the certificate's serial number on record, or `known` if that is given."""
     config = replace(ca.config(ca.pair(role, age=age)), run_dir=str(ca.directory / "run"))
     asked: list[str] = []
     changed = asyncio.Event()
@@ -139,24 +139,24 @@ async def test_an_old_certificate_is_renewed_for_the_same_key(ca: Ca) -> None:
 
 
 @pytest.mark.parametrize(("known", "role"), [("", "worker"), ("abc", "worker"), (None, "manager")])
-async def test_a_certificate_that_managers_hold_for_void_is_replaced_once(
+async def test_a_certificate_that_the_managers_no_longer_accept_is_replaced_once(
     ca: Ca, known: str | None, role: pki.Role
 ) -> None:
-    """It was revoked when its node was demoted; or a newer one was signed whose way was cut; or an interrupted
-    change of the role has left one of the other."""
+    """Possible causes: it was revoked when the node was demoted, the reply with a newer certificate was lost, or an
+    interrupted role change left a certificate of the wrong role."""
     asked, config = await renewed(ca, 0.0, known, role)
     assert len(asked) == 2, "asked again when no manager was connected, and no more once there was a new one"
     assert pki.identity(config.cert("node.pem")).role == "worker"
 
 
-async def test_a_young_certificate_stays(ca: Ca) -> None:
+async def test_a_recent_certificate_is_not_renewed(ca: Ca) -> None:
     asked, _ = await renewed(ca, 0.0)
     assert asked == []
 
 
 @contextlib.asynccontextmanager
 async def served(ca: Ca, handler: object) -> AsyncGenerator[tuple[int, NodeConfig]]:
-    """A manager's listener for the CA."""
+    """Serve the CA on a manager's TLS listener."""
     config = ca.config(ca.pair("manager"), role="manager")
     server = grpc.aio.server()
     add_service(server, "CA", handler, identify_tls)
@@ -168,7 +168,7 @@ async def served(ca: Ca, handler: object) -> AsyncGenerator[tuple[int, NodeConfi
         await server.stop(None)
 
 
-async def test_a_renewed_certificate_is_shown_to_the_next_caller(ca: Ca) -> None:
+async def test_a_renewed_certificate_is_presented_to_the_next_caller(ca: Ca) -> None:
     async with served(ca, LeaderProxy("CA", None)) as (port, config):
         shown = await asyncio.to_thread(ssl.get_server_certificate, ("127.0.0.1", port))
         new = ca.pair("manager")
@@ -178,7 +178,7 @@ async def test_a_renewed_certificate_is_shown_to_the_next_caller(ca: Ca) -> None
     assert pki.identity(shown).serial != pki.identity(other).serial == pki.identity(new.cert).serial
 
 
-async def test_a_renewal_that_is_handed_on_is_the_callers(ca: Ca) -> None:
+async def test_a_forwarded_renewal_keeps_the_callers_identity(ca: Ca) -> None:
     store = MemoryStore()
     await store.commit(
         [Put(ca.cluster), Put(Node(id="n1")), Put(Node(id="m2", spec=NodeSpec(role="manager")))]
@@ -201,7 +201,7 @@ async def test_a_renewal_that_is_handed_on_is_the_callers(ca: Ca) -> None:
         answer = await following.renew(request, Peer("worker", "n1", "c1"))  # type: ignore[attr-defined]
         assert (answer.node_id, answer.role) == ("n1", "worker")
         assert pki.identity(answer.cert).node_id == "n1"
-        # A worker that says it were handing on a call of a manager's is what its certificate says.
+        # A worker that claims to forward a manager's call is still identified by its own certificate.
         liar = channel(f"ipv4:127.0.0.1:{port}", tls=ca.tls(ca.pair("worker")))
         own = Stub(liar)
         own._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "manager m2 c1"))  # pyright: ignore[reportPrivateUsage]
@@ -218,7 +218,8 @@ async def test_a_renewal_that_is_handed_on_is_the_callers(ca: Ca) -> None:
 
 
 async def test_a_node_follows_a_new_root(ca: Ca) -> None:
-    """It trusts what managers name, and renews when its record asks for a certificate of another root."""
+    """The node trusts the roots that the managers send, and renews its certificate when its record names another
+    root."""
     config = replace(ca.config(ca.pair()), run_dir=str(ca.directory / "run"))
     rotating = ca.authority.begin_rotation(ca.cluster, RotateCARequest())
     assert rotating.root_ca.rotation is not None
@@ -255,7 +256,7 @@ async def test_a_node_follows_a_new_root(ca: Ca) -> None:
 
 @dataclass
 class Registered:
-    """The agent's session: what the managers know of the node is what it said when it registered last."""
+    """A fake agent session. The managers know only what the node reported when it last registered."""
 
     config: NodeConfig
     said: NodeDescription | None = None
@@ -266,11 +267,11 @@ class Registered:
         self.again.set()
 
 
-async def test_managers_hear_that_an_etcd_trusts_the_new_root_however_soon_it_does(
+async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
     ca: Ca, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The node trusts both roots, says that its etcd does not, and its manager is killed: an instant later the etcd is
-    begun anew, and does. All that between two looks."""
+    """The node trusts both roots and reports that its etcd does not. Its manager is then killed, and etcd restarts with
+    both roots. All this happens between two of the agent's checks."""
     monkeypatch.setattr(module, "KNOWN_PERIOD", 0.05)
     rotating = ca.authority.begin_rotation(ca.cluster, RotateCARequest())
     rotation = rotating.root_ca.rotation
@@ -323,10 +324,10 @@ class Etcd:
 
 
 @pytest.mark.parametrize(("begun", "starts"), [("before", 1), ("since", 0)])
-async def test_an_etcd_comes_to_trust_what_its_node_does(
+async def test_etcd_is_restarted_to_trust_the_same_roots_as_its_node(
     ca: Ca, monkeypatch: pytest.MonkeyPatch, begun: str, starts: int
 ) -> None:
-    """Also where the node took other roots while its manager was starting; and it is not started anew for nothing."""
+    """This also holds if the node's roots changed while its manager was starting. etcd is not restarted needlessly."""
     monkeypatch.setattr(manager_identity, "CERTIFICATE_CHECK", 0.02)
     config = ca.config(ca.pair("manager"), role="manager")
     former = node_tls(config)

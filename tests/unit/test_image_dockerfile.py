@@ -65,7 +65,7 @@ def script(line: str) -> str:
         ("EXPOSE 7-8/UDP", "EXPOSE 7/udp 8/udp"),
     ],
 )
-def test_lines(text: str, line: str) -> None:
+def test_instructions_are_translated(text: str, line: str) -> None:
     assert last_line(text) == line
 
 
@@ -108,14 +108,14 @@ def test_errors(text: str, problem: str) -> None:
         ("\\\n # why\n\n python3 <<EOF && b\r\nprint(1)\r\nEOF\r\n", "python3 <<EOF && b\nprint(1)\nEOF"),
     ],
 )
-def test_scripts(run: str, evaluated: str) -> None:
+def test_here_documents_become_scripts(run: str, evaluated: str) -> None:
     line = last_line(f"RUN {run}")
     assert line.split()[:4] == ["RUN", "eval", '"$(printf', "%b"]
     assert script(line) == evaluated
     assert "<<" not in line, "newer releases look for here-documents, too"
 
 
-def test_flags_stay_in_front() -> None:
+def test_run_flags_stay_before_the_script() -> None:
     assert last_line("RUN --mount=type=cache,target=/c \\\n --network=none <<E\na\nE\n").startswith(
         "RUN --mount=type=cache,target=/c --network=none eval "
     )
@@ -142,7 +142,7 @@ def test_added_steps_are_neither_shown_nor_counted() -> None:
     assert result.restore_step("output") is None
 
 
-def test_files() -> None:
+def test_here_documents_become_files() -> None:
     text = (
         "ARG G=global\nFROM a\nARG G\nARG V=1\nARG W=2\nENV B=$V-b C='$V' D=\"d e\"\nENV E is $W\n"
         'COPY --link --chown=7 <<one <<"two" three /etc/\n'

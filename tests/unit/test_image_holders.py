@@ -1,4 +1,4 @@
-"""Which nodes are asked for an image, and which node may ask."""
+"""Choosing the nodes from which an image is fetched, and which nodes may fetch it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ def manager(id: str, *, leader: bool = False, state: NodeState = NodeState.READY
 
 
 def cluster(*nodes: Node, **on: TaskState) -> Rounds:
-    """Node `asker` has a task of WEB that is being prepared; each of `on` has one in the state given."""
+    """Return a cluster in which the node `asker` is preparing a task of WEB. Each node in `on` has a task in the given
+    state."""
     rounds = Rounds()
     rounds.put(*nodes, node("asker"), node("idle"), WEB, OTHER)
     rounds.put(*tasks_of(WEB, 1, state=TaskState.PREPARING, node_id="asker"))
@@ -35,7 +36,7 @@ def cluster(*nodes: Node, **on: TaskState) -> Rounds:
     return rounds
 
 
-def test_the_leader_first_then_who_runs_it_then_other_managers() -> None:
+def test_sources_are_the_leader_then_nodes_that_run_the_image_then_other_managers() -> None:
     rounds = cluster(
         manager("m1"),
         manager("m2", leader=True),
@@ -66,14 +67,14 @@ def test_nodes_that_are_down_are_not_asked() -> None:
     assert holders(rounds.view, IMAGE, "asker") == []
 
 
-def test_only_for_a_task_of_the_node() -> None:
+def test_a_node_may_fetch_only_the_images_of_its_own_tasks() -> None:
     rounds = cluster(manager("m1", leader=True))
     for image, who in ((IMAGE, "idle"), ("secret@sha256:1", "asker"), (IMAGE, "stranger")):
         with pytest.raises(PermissionDenied, match="needs the image"):
             holders(rounds.view, image, who)
 
 
-def test_not_more_than_some_are_asked() -> None:
+def test_the_number_of_sources_is_limited() -> None:
     rounds = cluster(manager("m1", leader=True), **{f"n{i:02}": TaskState.RUNNING for i in range(40)})
     asked = holders(rounds.view, IMAGE, "asker")
     assert len(asked) == MOST_ASKED
@@ -85,7 +86,7 @@ INDEX = b'{"schemaVersion": 2, "manifests": [{"digest": "sha256:absent"}, {"dige
 MANIFESTS = {"sha256:child": CHILD, "sha256:index": INDEX}
 
 
-def test_manifests_prove_an_image() -> None:
+def test_manifests_link_a_digest_to_its_image() -> None:
     assert config_of(CHILD) == "c0ffee"
     assert config_of(INDEX) == config_of(b"no json") == config_of(b"[]") == ""
     assert list(members_of(INDEX)) == ["sha256:absent", "sha256:child"]
@@ -105,6 +106,8 @@ def test_manifests_prove_an_image() -> None:
         ("sha256:child", "", {"sha256:child": b"{}"}),
     ],
 )
-def test_manifests_that_prove_nothing(digest: str, image_id: str, manifests: dict[str, bytes]) -> None:
+def test_manifests_of_another_image_are_refused(
+    digest: str, image_id: str, manifests: dict[str, bytes]
+) -> None:
     with pytest.raises(Invalid, match="is not the image"):
         proven(digest, image_id, manifests)

@@ -51,7 +51,7 @@ def test_references(text: str, pull: str, local: str) -> None:
     ["", "Nginx", "a//b", "nginx:", "nginx:a b", "nginx@sha256:12", "nginx@md5:" + "a" * 32, "-x", "a/../b",
      "reg:port/x", "x:" + "t" * 129],
 )  # fmt: skip
-def test_what_is_no_reference(text: str) -> None:
+def test_invalid_references(text: str) -> None:
     with pytest.raises(Invalid, match="invalid reference format"):
         parse(text)
 
@@ -104,7 +104,7 @@ def test_header_round_trip(fields: dict[str, str], credentials: Credentials) -> 
     assert decode_header(header(fields).rstrip("=")) == credentials
 
 
-def test_no_header_is_no_credentials() -> None:
+def test_an_empty_header_means_no_credentials() -> None:
     assert not decode_header("")
 
 
@@ -196,7 +196,7 @@ def test_isolation(request_: BuildImage, flags: list[str]) -> None:
     ("policy", "seconds"),
     [("daily", 86400), ("weekly", 604800), ("every_12h", 43200), ("every_1w2d3h4m5s", 788645)],
 )
-def test_pull_ages(policy: str, seconds: float) -> None:
+def test_pull_policies_set_a_maximum_image_age(policy: str, seconds: float) -> None:
     assert max_age(policy) == seconds
 
 
@@ -229,7 +229,7 @@ def test_an_empty_store(tmp_path: Path) -> None:
     assert store.layers(store.images()) == {}
 
 
-def test_finding(tmp_path: Path) -> None:
+def test_images_are_found_by_name_and_id(tmp_path: Path) -> None:
     index = "sha256:" + "9" * 64
     store = _store(
         tmp_path,
@@ -267,7 +267,7 @@ def test_a_change_is_noticed(tmp_path: Path) -> None:
     assert store.find("app:1") is None
 
 
-def test_damage_is_named(tmp_path: Path) -> None:
+def test_a_damaged_store_is_reported(tmp_path: Path) -> None:
     store = _store(tmp_path, _image("a", "localhost/app:1"))
     image = store.find("app:1")
     assert image is not None
@@ -278,7 +278,7 @@ def test_damage_is_named(tmp_path: Path) -> None:
         store.images()
 
 
-def test_an_image_has_its_layer_and_those_below(tmp_path: Path) -> None:
+def test_an_image_includes_the_layers_below_its_top_layer(tmp_path: Path) -> None:
     store = _store(tmp_path, _image("a"), {**_image("b"), "layer": ""})
     (tmp_path / "overlay-layers").mkdir()
     layers = [{"id": "l1", "parent": "l0", "diff-size": 5}, {"id": "l0", "diff-size": 7}]

@@ -1,4 +1,4 @@
-"""The registry client against a small registry of our own: tokens, logins, digests, the registry's words."""
+"""The registry client against a small test registry: tokens, logins, digests and the registry's error messages."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ INDEX = json.dumps(
 
 
 class Handler(BaseHTTPRequestHandler):
-    """`mode` says how it wants to be spoken to; `asked` is what it was asked."""
+    """A test registry. `mode` selects its authentication, and `asked` records the requests."""
 
     mode = "open"
     asked: list[str] = []
@@ -133,7 +133,7 @@ def app(host: str, tag: str = "1") -> Reference:
         ("private", Credentials(registry_token="direct")),
     ],
 )
-def test_a_digest(host: str, mode: str, credentials: Credentials) -> None:
+def test_a_tag_resolves_to_its_digest(host: str, mode: str, credentials: Credentials) -> None:
     Handler.mode = mode
     assert Registry(host, credentials).digest(app(host)) == DIGEST
     for query in Handler.asked:
@@ -156,14 +156,16 @@ def test_a_given_digest_needs_no_registry() -> None:
         ("teapot", "1", Invalid, "answered 418"),
     ],
 )
-def test_refusals(host: str, mode: str, tag: str, error: type[Exception], words: str) -> None:
+def test_registry_errors_are_converted(
+    host: str, mode: str, tag: str, error: type[Exception], words: str
+) -> None:
     Handler.mode = mode
     with pytest.raises(error, match=words):
         Registry(host, Credentials()).digest(app(host, tag))
 
 
 @pytest.mark.parametrize("mode", ["no-digest", "no-head"])
-def test_a_digest_that_no_header_tells(host: str, mode: str) -> None:
+def test_a_digest_is_computed_if_no_header_gives_it(host: str, mode: str) -> None:
     Handler.mode = mode
     assert Registry(host, Credentials()).digest(app(host)) == f"sha256:{hashlib.sha256(b'{}').hexdigest()}"
 
@@ -174,7 +176,7 @@ def test_tags_come_in_pages(host: str) -> None:
 
 
 def test_the_platforms_of_an_index(host: str) -> None:
-    """Without its attestations, whose platform is unknown."""
+    """The index's attestations, whose platform is `unknown`, are left out."""
     Handler.mode = "index"
     registry = Registry(host, Credentials())
     manifest = registry.manifest(app(host))

@@ -1,4 +1,4 @@
-"""An image reaches many nodes without its builder sending many copies, and before an update comes to them."""
+"""An image reaches many nodes without its builder sending many copies, and before the rolling update reaches them."""
 
 from __future__ import annotations
 
@@ -91,21 +91,21 @@ async def test_twenty_nodes_get_the_image_from_each_other() -> None:
 
 
 @pytest.mark.parametrize(("current", "verb"), [(True, "image.send"), (False, "image.save")])
-async def test_a_transfer_that_breaks_can_be_continued(current: bool, verb: str) -> None:
+async def test_an_interrupted_transfer_can_be_resumed(current: bool, verb: str) -> None:
     tasks = tasks_of(WEB, 1, state=TaskState.PREPARING, node_id="w")
     async with leading(objects=[WEB, _node("builder", current=current), _node("w"), *tasks]) as leader:
         agents = Agents(leader)
         agents.last = NodeReply.of_error(Unavailable("broke off"))
         agents.gate.set()
         async with run_concurrently(agents.serve("builder")):
-            await asyncio.sleep(0)  # it begins to listen
+            await asyncio.sleep(0)  # lets it start listening
             with pytest.raises(Unavailable, match="broke off"):
                 async for _ in ImageRelay(leader.controller, leader.broker).copy(NEW, "w"):
                     pass
         assert (await agents.asked.get())[1] == verb
 
 
-async def test_the_nodes_of_a_service_fetch_its_new_image_ahead() -> None:
+async def test_the_nodes_of_a_service_prefetch_its_new_image() -> None:
     old = replace(WEB, spec=with_container(WEB.spec, image=OLD))
     tasks = [
         *tasks_of(old, 2, state=TaskState.RUNNING, node_id="a"),

@@ -20,7 +20,7 @@ ROOT = pki.create_root(time.time())
 
 
 class Manager:
-    """Its CA, whose answers are told in advance."""
+    """A manager's CA with scripted responses."""
 
     def __init__(self, *errors: Exception) -> None:
         self.errors = list(errors)
@@ -40,7 +40,7 @@ class Manager:
 
 
 async def admitted(manager: Manager) -> IssueResponse:
-    """What a machine that joins is answered."""
+    """Return the response to a join request."""
     pair = pki.issue(ROOT, Subject("m1", "manager", "c1"), time.time())
     server = grpc.aio.server(options=JOIN_OPTIONS)
     port = server.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([(pair.key, pair.cert)]))

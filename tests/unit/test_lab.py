@@ -1,4 +1,4 @@
-"""A lab's plan: names, addresses, what is refused before anything is made."""
+"""A lab's plan: names, addresses, and the checks made before anything is created."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_machines() -> None:
     ]
 
 
-def test_links_fit_the_kernels_names() -> None:
+def test_link_names_fit_the_kernels_length_limit() -> None:
     widest = Lab(name="abcdefg", directory=Path("/x"), subnet="198.18.0.0/16", managers=99, workers=1)
     assert max(len(machine.link) for machine in widest.machines) <= 15
 
@@ -45,7 +45,7 @@ def test_a_machine_by_name_number_or_address(which: str) -> None:
     assert LAB.machine(which).name == "w2"
 
 
-def test_an_unknown_machine_names_those_there_are() -> None:
+def test_the_error_for_an_unknown_machine_lists_the_existing_ones() -> None:
     with pytest.raises(NotFound, match="no such machine: w9: the lab has m1, m2, w1, w2, w3"):
         LAB.machine("w9")
 
@@ -61,7 +61,7 @@ def test_an_unknown_machine_names_those_there_are() -> None:
         ({"subnet": "198.18.0.0/30"}, "no room"),
     ],
 )
-def test_what_cannot_be_is_refused(
+def test_invalid_lab_settings_are_refused(
     options: dict[str, object], complaint: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("os.geteuid", lambda: 0)
@@ -71,14 +71,12 @@ def test_what_cannot_be_is_refused(
     assert not (tmp_path / "lab").exists()
 
 
-def test_no_lab_says_how_to_make_one(tmp_path: Path) -> None:
+def test_the_error_for_a_missing_lab_says_how_to_create_one(tmp_path: Path) -> None:
     with pytest.raises(PyswarmError, match="no such lab: lab: create one with `pyswarm lab up`"):
         Lab.load("lab", tmp_path)
 
 
-def test_a_lab_in_a_directory_named_in_part_is_known_in_full(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_relative_lab_directory_becomes_absolute(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "here").mkdir()
     settings = {"name": "lab", "subnet": "198.18.97.0/24", "managers": 1, "workers": 0}

@@ -43,7 +43,7 @@ ADMIN = Peer("admin")
 
 @dataclass
 class Handler:
-    """A leader's Control service, as far as these tests call it."""
+    """A fake of the leader's Control service, with only the methods that these tests call."""
 
     name: str = "leader"
     asked: list[object] = field(default_factory=list[object])
@@ -85,7 +85,7 @@ class Handler:
 
 @pytest.fixture
 async def elsewhere(tmp_path: Path) -> AsyncGenerator[tuple[str, Handler]]:
-    """Another manager that leads, behind a real server."""
+    """Run another manager as the leader, behind a real server."""
     handler = Handler("other")
     server = grpc.aio.server(options=SERVER_OPTIONS)
     server.add_insecure_port(f"unix:{tmp_path}/other")
@@ -111,7 +111,7 @@ async def test_on_the_leader_calls_go_to_its_handler() -> None:
         assert (await anext(stream)).name == "leader"
 
 
-async def test_elsewhere_calls_are_forwarded(elsewhere: tuple[str, Handler]) -> None:
+async def test_on_a_follower_calls_are_forwarded(elsewhere: tuple[str, Handler]) -> None:
     proxy = make()
     proxy.leader_is(elsewhere[0])
     answer = await proxy.info(Empty(), ADMIN)
@@ -120,7 +120,7 @@ async def test_elsewhere_calls_are_forwarded(elsewhere: tuple[str, Handler]) -> 
         assert (await anext(stream)).name == "other"
 
 
-async def test_the_manager_that_is_asked_is_this_one_wherever_it_is_answered(
+async def test_self_refers_to_the_contacted_manager_even_if_the_call_is_forwarded(
     elsewhere: tuple[str, Handler],
 ) -> None:
     proxy = make()
@@ -138,10 +138,10 @@ async def test_the_manager_that_is_asked_is_this_one_wherever_it_is_answered(
 
 
 @pytest.mark.parametrize("first", ["self", "other"])
-async def test_the_lead_is_known_in_whichever_order_the_news_come(
+async def test_leadership_is_tracked_in_either_order_of_notifications(
     first: str, elsewhere: tuple[str, Handler]
 ) -> None:
-    """The watch of the election and the own scope's end are told by two tasks."""
+    """The election watch and the end of this manager's own leadership are reported by two separate tasks."""
     proxy = make()
     proxy.leader_is_self(Handler())
     if first == "self":
@@ -152,13 +152,13 @@ async def test_the_lead_is_known_in_whichever_order_the_news_come(
         proxy.resigned()
     assert (await proxy.info(Empty(), ADMIN)).node_id == "m1"
     proxy.leader_is_self(Handler())
-    proxy.leader_is(elsewhere[0])  # the watch lags behind: it still tells of the former leader
+    proxy.leader_is(elsewhere[0])  # the watch lags behind: it still reports the previous leader
     assert (await proxy.info(Empty(), ADMIN)).node_id == "leader"
     proxy.leader_is(None)
     assert (await proxy.info(Empty(), ADMIN)).node_id == "leader"
 
 
-async def test_without_a_leader_calls_wait_and_then_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_without_a_leader_calls_wait_and_then_fail(monkeypatch: pytest.MonkeyPatch) -> None:
     proxy = make()
     waiting = asyncio.ensure_future(proxy.info(Empty(), ADMIN))
     await asyncio.sleep(0)
@@ -170,7 +170,7 @@ async def test_without_a_leader_calls_wait_and_then_say_so(monkeypatch: pytest.M
         await proxy.info(Empty(), ADMIN)
 
 
-async def test_without_a_leader_a_call_is_told_what_keeps_this_manager(
+async def test_the_no_leader_error_includes_this_managers_own_problem(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     proxy: Any = LeaderProxy("Control", None, FACTS, lambda: "the disk is full")
@@ -190,14 +190,14 @@ async def test_a_store_failure_on_the_leader_names_why_its_etcd_exited() -> None
         await proxy.info(Empty(), ADMIN)
 
 
-async def test_a_call_that_was_handed_on_is_not_handed_on_again() -> None:
+async def test_a_forwarded_call_is_not_forwarded_again() -> None:
     proxy = make()
     proxy.leader_is("unix:/nonexistent")
     with pytest.raises(Unavailable, match="changing their leader"):
         await proxy.info(Empty(), Peer("manager", "m2", "c1", forwarded=True))
 
 
-async def test_an_agent_is_told_to_turn_to_the_leader() -> None:
+async def test_an_agent_is_redirected_to_the_leader() -> None:
     proxy: Any = LeaderProxy("Dispatcher", None)
     proxy.leader_is("10.0.0.9:2378")
     with pytest.raises(Unavailable, match=r"10\.0\.0\.9:2378 leads"):
@@ -206,7 +206,7 @@ async def test_an_agent_is_told_to_turn_to_the_leader() -> None:
         await anext(proxy.session(object(), Peer("worker", "w1")))
 
 
-async def test_streams_end_with_the_lead_and_say_why() -> None:
+async def test_streams_end_with_an_error_when_leadership_is_lost() -> None:
     proxy, handler = make(), Handler()
     proxy.leader_is_self(handler)
     stream = events(proxy)
@@ -227,7 +227,7 @@ async def test_a_handlers_error_ends_its_stream() -> None:
         await anext(stream)
 
 
-async def test_a_reader_that_goes_away_ends_the_handlers_stream() -> None:
+async def test_a_reader_that_disconnects_ends_the_handlers_stream() -> None:
     proxy, handler = make(), Handler()
     proxy.leader_is_self(handler)
     stream = events(proxy)
@@ -247,17 +247,17 @@ async def test_a_write_whose_leader_was_lost_is_not_repeated(elsewhere: tuple[st
         await removal
 
 
-def test_what_nodes_say_of_themselves_is_not_handed_on() -> None:
+def test_dispatcher_calls_are_never_forwarded() -> None:
     handed = {f"{m.service}.{m.name}" for m in METHODS if forwardable(m)}
     assert not {name for name in handed if name.startswith("Dispatcher.")}
     assert {"Raft.Join", "CA.Renew"} <= handed, "their handlers are told who has called"
     assert {name for name in METHOD if name.startswith("Control.")} <= handed
 
 
-async def test_a_read_that_a_deposed_leader_refuses_is_asked_of_the_next(
+async def test_a_read_that_a_deposed_leader_refuses_is_retried_on_the_next(
     elsewhere: tuple[str, Handler],
 ) -> None:
-    """A manager that was held up past its lease finds out when it is asked: nothing stale is answered."""
+    """A manager that was paused past its lease notices this at the next read, and never returns stale data."""
 
     class Former(Handler):
         async def info(self, request: Empty, peer: Peer) -> InfoResponse:
@@ -274,7 +274,7 @@ async def test_a_read_that_a_deposed_leader_refuses_is_asked_of_the_next(
     assert answer.nodes == 7, "the next leader was asked"
 
 
-async def test_the_tokens_are_asked_for_again_but_rotated_once(elsewhere: tuple[str, Handler]) -> None:
+async def test_reading_tokens_is_retried_but_rotating_them_is_not(elsewhere: tuple[str, Handler]) -> None:
     class Former(Handler):
         async def join_tokens(self, request: RotateRequest, peer: Peer) -> JoinTokensResponse:
             asyncio.get_running_loop().call_soon(moved)
@@ -289,6 +289,6 @@ async def test_the_tokens_are_asked_for_again_but_rotated_once(elsewhere: tuple[
         proxy.leader_is_self(Former())
         expected = (
             NotFound if request == RotateRequest() else Deposed
-        )  # the next leader of these tests has none
+        )  # the next leader in these tests has no tokens
         with pytest.raises(expected):
             await asyncio.wait_for(proxy.join_tokens(request, ADMIN), 5)

@@ -1,4 +1,4 @@
-"""In which order a node asks managers, when they point at each other."""
+"""The order in which a node tries managers when they redirect to each other."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pyswarm.transport.leader_search import LeaderSearch, turn_to
         ({"a": "b", "b": "a", "c": "c"}, "a b c"),
     ],
 )
-def test_the_leader_that_is_named_comes_next_and_nobody_twice(pointers, asked):
+def test_a_redirect_is_followed_next_and_no_manager_is_tried_twice(pointers, asked):
     search, found = LeaderSearch(["a", "b", "a", "c"]), []
     for address in search:
         found.append(address)
@@ -25,7 +25,7 @@ def test_the_leader_that_is_named_comes_next_and_nobody_twice(pointers, asked):
     assert found == asked.split()
 
 
-def test_the_words_of_the_first_release_are_understood():
+def test_redirect_messages_of_the_first_release_are_understood():
     search = LeaderSearch([])
     search.refused(Unavailable("manager 10.0.0.1:2378 leads: turn to it"))
     assert list(search) == ["10.0.0.1:2378"]

@@ -13,7 +13,7 @@ from tests.memory_store import MemoryStore
 from tests.unit.leader import FACTS
 
 
-async def test_a_store_that_does_not_answer_the_first_write_costs_the_lead_alone(tmp_path, monkeypatch):
+async def test_a_failed_first_write_loses_leadership_but_not_the_process(tmp_path, monkeypatch):
     store, proxy, unused = MemoryStore(), MagicMock(), MagicMock()
     await store.commit([Put(Node(id=FACTS.node_id, role="manager", manager_status=ManagerStatus()))])
 
@@ -21,7 +21,8 @@ async def test_a_store_that_does_not_answer_the_first_write_costs_the_lead_alone
         raise Unavailable("etcd did not answer in time")
 
     monkeypatch.setattr(store, "commit", silent)
-    monkeypatch.setattr("manager.leadership.Garbage", MagicMock())  # it would change this process's collector
+    # it would change this process's garbage collector
+    monkeypatch.setattr("manager.leadership.Garbage", MagicMock())
     context = LeaderContext(
         store=store,
         sealer=unused,

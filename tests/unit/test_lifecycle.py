@@ -40,7 +40,7 @@ S = TaskState
         (Task(id="t", slot_volumes=True), False),
     ],
 )
-def test_what_starts_soon(task: Task, soon: bool) -> None:
+def test_tasks_that_will_start_soon(task: Task, soon: bool) -> None:
     assert starts_soon(task, now=1000.0) == soon
 
 
@@ -100,14 +100,14 @@ def test_an_error_after_the_start_fails(observed: TaskState) -> None:
     assert failure_state(observed) is S.FAILED
 
 
-def test_a_status_never_goes_back() -> None:
+def test_a_status_never_moves_backwards() -> None:
     status = TaskStatus(state=S.RUNNING)
     changed = advance(status, TaskStatus(state=S.PREPARING, message="late"))
     assert (changed.state, changed.message) == (S.RUNNING, "late")
     assert advance(status, TaskStatus(state=S.FAILED)).state is S.FAILED
 
 
-def test_the_further_of_two_memories_counts() -> None:
+def test_the_more_advanced_of_two_saved_statuses_wins() -> None:
     ready, ended = TaskStatus(state=S.READY), TaskStatus(state=S.FAILED)
     assert started_before(ready, None) is ready
     assert started_before(ready, ended) is ended
@@ -117,7 +117,7 @@ def test_the_further_of_two_memories_counts() -> None:
 # ------------------------------------------------------------------------------------------ health
 
 
-def test_the_spec_comes_before_the_image() -> None:
+def test_the_specs_health_check_overrides_the_images() -> None:
     image = Healthcheck(test=("CMD", "image"), interval=7.0, retries=9)
     policy = health_policy(Healthcheck(test=("CMD-SHELL", "spec"), retries=2), image)
     assert policy == HealthPolicy(argv=("/bin/sh", "-c", "spec"), interval=7.0, retries=2)
@@ -130,7 +130,9 @@ def test_the_spec_comes_before_the_image() -> None:
     ("spec", "image"),
     [(None, None), (Healthcheck(test=("NONE",)), Healthcheck(test=("CMD", "x"))), (Healthcheck(), None)],
 )
-def test_no_check(spec: Healthcheck | None, image: Healthcheck | None) -> None:
+def test_a_missing_or_disabled_health_check_gives_no_policy(
+    spec: Healthcheck | None, image: Healthcheck | None
+) -> None:
     assert health_policy(spec, image) is None
 
 
@@ -140,13 +142,13 @@ def test_a_malformed_check_is_refused(test: tuple[str, ...]) -> None:
         health_policy(Healthcheck(test=test), None)
 
 
-def test_health_checks_by_the_images_shell() -> None:
+def test_health_checks_use_the_images_shell() -> None:
     for check, argv in ((("CMD-SHELL", "x y"), ("/bin/bash", "-ec", "x y")), (("CMD", "x"), ("x",))):
         policy = health_policy(None, Healthcheck(test=check), ("/bin/bash", "-ec"))
         assert policy is not None and policy.argv == argv
 
 
-def test_early_probes_only_tell_good_news() -> None:
+def test_early_probes_count_only_if_they_succeed() -> None:
     policy = HealthPolicy(argv=("x",), interval=30.0, retries=2)
     health = health_start(100.0)
     times: list[float] = []
@@ -160,7 +162,7 @@ def test_early_probes_only_tell_good_news() -> None:
     assert unhealthy_error(health).text == "task: unhealthy container (probe exited 1): no"
 
 
-def test_start_interval_rules_the_start_period() -> None:
+def test_start_interval_applies_during_the_start_period() -> None:
     policy = HealthPolicy(argv=("x",), interval=10.0, start_period=7.0, start_interval=2.0, retries=1)
     health = health_start(0.0)
     times: list[float] = []
@@ -171,7 +173,7 @@ def test_start_interval_rules_the_start_period() -> None:
     assert times == [2.0, 4.0, 6.0, 7.0]
 
 
-def test_healthy_resets_and_then_needs_all_retries() -> None:
+def test_a_successful_probe_resets_the_failure_count() -> None:
     policy = HealthPolicy(argv=("x",), interval=10.0, retries=3)
     health = observe(policy, health_start(0.0), 0, "up", 1.0, 1.0)
     assert (health.state, next_probe(policy, health)) == ("healthy", 11.0)

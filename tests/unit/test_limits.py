@@ -24,7 +24,7 @@ from pyswarm.host.limits import INOTIFY_INSTANCES, lacking, raise_inotify_limit
         (RuntimeError("a fault of ours"), False),
     ],
 )
-def test_what_the_machine_lacks(error: Exception, lacks: bool) -> None:
+def test_exhausted_resources_are_recognized_from_errors(error: Exception, lacks: bool) -> None:
     assert lacking(error) == lacks
 
 
@@ -36,5 +36,5 @@ def test_inotify_instances_are_raised_and_never_lowered(tmp_path: Path, before: 
     assert int(setting.read_text()) == after
 
 
-def test_a_limit_that_cannot_be_changed_is_left(tmp_path: Path) -> None:
+def test_a_limit_that_cannot_be_changed_is_ignored(tmp_path: Path) -> None:
     raise_inotify_limit(tmp_path / "missing")

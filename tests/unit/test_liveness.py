@@ -28,8 +28,8 @@ async def settled(watch: asyncio.Task[None], seconds: float) -> bool:
     return bool(done)
 
 
-async def test_one_that_is_held_up_is_there_and_one_that_refuses_is_gone() -> None:
-    server, address = listening()  # nobody accepts: the kernel answers all the same
+async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -> None:
+    server, address = listening()  # nothing calls accept, but the kernel still completes the connection
     with server:
         assert probe(address) is Sign.ANSWERED
         watch = asyncio.create_task(until_gone(address))
@@ -38,7 +38,7 @@ async def test_one_that_is_held_up_is_there_and_one_that_refuses_is_gone() -> No
     assert await settled(watch, 5)
 
 
-async def test_an_address_that_has_never_answered_says_nothing() -> None:
+async def test_an_address_that_has_never_answered_is_not_considered_dead() -> None:
     server, address = listening()
     server.close()
     watch = asyncio.create_task(until_gone(address))
@@ -49,8 +49,8 @@ async def test_an_address_that_has_never_answered_says_nothing() -> None:
         await asyncio.gather(watch, return_exceptions=True)
 
 
-async def test_silence_counts_when_it_lasts(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Signs in an order of our own: the network that swallows packets is in the end-to-end tests."""
+async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The probe results are scripted. The end-to-end tests cover a network that really drops packets."""
     signs = iter([Sign.ANSWERED, Sign.SILENT, Sign.ANSWERED, Sign.SILENT, Sign.SILENT])
     seen: list[Sign] = []
 
@@ -64,6 +64,6 @@ async def test_silence_counts_when_it_lasts(monkeypatch: pytest.MonkeyPatch) -> 
     assert len(seen) == 5, "one lost packet is no end"
 
 
-async def test_a_machine_on_which_nobody_listens_answers_all_the_same() -> None:
+async def test_a_machine_with_a_closed_port_still_counts_as_answering() -> None:
     assert await answering({"127.0.0.1", "224.0.0.1"}) == {"127.0.0.1"}, "the other is nobody's address"
     assert await answering(()) == set()

@@ -22,7 +22,7 @@ from pyswarm.transport import pki
 
 @pytest.fixture
 def config(tmp_path: Path) -> NodeConfig:
-    """A manager's directories, with its keys in clear."""
+    """A manager's directories, with its keys in plain text."""
     made = NodeConfig(
         node_id="m1",
         cluster_id="c1",
@@ -38,16 +38,16 @@ def config(tmp_path: Path) -> NodeConfig:
 
 
 def vault(config: NodeConfig) -> Vault:
-    """As a manager that has just been started sees it."""
+    """Return the key vault as a newly started manager sees it."""
     return Vault(config.state, config.run)
 
 
 def on_disk(config: NodeConfig) -> bytes:
-    """All that is in files of the state directory, links not followed."""
+    """Return the content of all files in the state directory, without following links."""
     return b"".join(p.read_bytes() for p in config.state.rglob("*") if p.is_file() and not p.is_symlink())
 
 
-def test_locked_keys_are_on_the_disk_no_more(config: NodeConfig) -> None:
+def test_locked_keys_are_not_on_disk_in_plain_text(config: NodeConfig) -> None:
     node_key = config.cert("node.key")
     opened, key = vault(config), lock.as_text(new_key())
     sealer = opened.load()
@@ -62,7 +62,7 @@ def test_locked_keys_are_on_the_disk_no_more(config: NodeConfig) -> None:
         vault(config).load()
 
 
-def test_only_the_key_opens_it(config: NodeConfig) -> None:
+def test_only_the_unlock_key_opens_the_vault(config: NodeConfig) -> None:
     node_key, first = config.cert("node.key"), vault(config)
     sealer, key = first.load(), lock.as_text(new_key())
     first.follow(sealer, key)
@@ -95,7 +95,7 @@ def test_rotated_key_replaces_the_old_one(config: NodeConfig) -> None:
     assert vault(config).open(new).keys == sealer.keys
 
 
-def test_without_autolock_they_lie_in_clear_again(config: NodeConfig) -> None:
+def test_disabling_autolock_stores_the_keys_in_plain_text_again(config: NodeConfig) -> None:
     node_key, opened = config.cert("node.key"), vault(config)
     sealer = opened.load()
     assert not opened.follow(sealer, "")
@@ -109,8 +109,8 @@ def test_without_autolock_they_lie_in_clear_again(config: NodeConfig) -> None:
     assert not (config.state / nodeconfig.LOCKED_KEYS).exists()
 
 
-def test_a_lock_that_was_cut_off_half_way_is_made_up_for(config: NodeConfig) -> None:
-    """Killed after the locked file was written and before the clear one was taken away."""
+def test_interrupted_locking_is_completed_at_the_next_start(config: NodeConfig) -> None:
+    """The manager is killed after it wrote the locked file, but before it removed the plain-text one."""
     opened, key = vault(config), lock.as_text(new_key())
     sealer = opened.load()
     opened.follow(sealer, key)
@@ -122,7 +122,7 @@ def test_a_lock_that_was_cut_off_half_way_is_made_up_for(config: NodeConfig) -> 
     assert vault(config).locked
 
 
-def test_a_damaged_file_is_not_taken_for_a_wrong_key_of_another_kind(config: NodeConfig) -> None:
+def test_a_damaged_key_file_is_refused_like_a_wrong_key(config: NodeConfig) -> None:
     opened, key = vault(config), lock.as_text(new_key())
     opened.follow(opened.load(), key)
     path = config.state / nodeconfig.LOCKED_KEYS
@@ -131,7 +131,7 @@ def test_a_damaged_file_is_not_taken_for_a_wrong_key_of_another_kind(config: Nod
         vault(config).open(key)
 
 
-def test_the_clusters_record_keeps_the_key_sealed_and_only_while_it_is_wanted() -> None:
+def test_the_unlock_key_is_stored_encrypted_and_only_while_autolock_is_on() -> None:
     authority = Authority(Sealer(new_seal_key()), SystemClock())
     open_cluster = authority.locked(authority.create_cluster("c1", ClusterSpec()))
     assert authority.unlock_key(open_cluster) == ""

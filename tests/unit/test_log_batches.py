@@ -16,7 +16,7 @@ SECOND = 1_767_323_045
 
 
 def written(number: int, text: str, stream: str = "stdout", tag: str = "F") -> bytes:
-    """As conmon writes it; each number is 100 ms later."""
+    """Return a log line as conmon writes it. Each number is 100 ms later than the one before."""
     zone = ("+00:00", "+02:00")[number % 2]
     hour = (3, 5)[number % 2]
     return f"2026-01-02T{hour:02d}:04:{5 + number // 10:02d}.{number % 10}00000000{zone} {stream} {tag} {text}".encode()
@@ -31,7 +31,7 @@ def _told(message: LogMessage) -> tuple[str, int]:
     return message.task_id, message.nanos
 
 
-async def test_a_line_each() -> None:
+async def test_a_batch_decodes_to_one_message_per_line() -> None:
     lines = [written(0, "a b"), b"torn", written(3, "x", "stderr", "P"), written(4, "", "stderr")]
     found = [each async for each in unpacked(source([batch("t", lines), LogMessage(warning="w")]))]
     assert found == [
@@ -43,7 +43,7 @@ async def test_a_line_each() -> None:
 
 
 async def test_several_logs_are_merged_by_time() -> None:
-    """In whatever pieces they come, and beside those of an older node, which sends every line by itself."""
+    """This holds for any batch boundaries, and together with an older node that sends each line separately."""
     chance = random.Random(3)
     for _ in range(50):
         logs: list[list[LogMessage]] = []
@@ -59,7 +59,7 @@ async def test_several_logs_are_merged_by_time() -> None:
         assert sorted(together, key=_told) == sorted(alone, key=_told)
 
 
-async def test_frames_are_those_of_the_single_lines() -> None:
+async def test_a_batch_gives_the_same_frames_as_single_lines() -> None:
     lines = [written(0, "one"), written(1, "be", tag="P"), written(2, "err", "stderr"), written(3, "gun")]
     messages = [
         batch("t", lines[:2]),

@@ -76,7 +76,7 @@ def test_each_protocols_message() -> None:
     assert b"\xce\x65\x53\xf1\x00\xde\x00\x06" in packed
 
 
-def test_large_messages_are_datagrams_with_numbers() -> None:
+def test_large_messages_are_split_into_numbered_datagrams() -> None:
     first, second = gelf_chunks(bytes(2000), b"12345678")
     assert (first[:12], second[:12]) == (b"\x1e\x0f12345678\0\x02", b"\x1e\x0f12345678\x01\x02")
     assert len(first) + len(second) == 2000 + 24
@@ -101,7 +101,7 @@ def test_large_messages_are_datagrams_with_numbers() -> None:
         (Driver(name="json-file", options={"anything": "x"}), ""),
     ],
 )
-def test_what_cannot_be_logged_to_is_named(driver: Driver, expected: str) -> None:
+def test_invalid_log_driver_settings_are_reported(driver: Driver, expected: str) -> None:
     assert expected in problem(driver)
     assert bool(expected) == bool(problem(driver))
 
@@ -128,7 +128,7 @@ async def test_lines_reach_the_server_once(tmp_path: Path) -> None:
             server.recv(1000)
 
 
-def test_tags_and_extra_fields_know_what_dockers_do() -> None:
+def test_tags_and_extra_fields_match_dockers() -> None:
     tag = '{{index .ContainerLabels "com.docker.swarm.service.name"}}@{{.Hostname}}/{{.ImageID}}'
     task = _task(tag=tag, labels="com.docker.swarm.task.id", labels_regex="^l$", env_regex="^(B|C)")
     who = origin(replace(task, status=TaskStatus(image_id="sha256:" + "a" * 64)), NODE)

@@ -19,33 +19,33 @@ def _rest(position):
 
 
 @pytest.mark.parametrize("cut", range(len(LOG) + 1))
-def test_among_lines_of_one_time_too(cut):
+def test_resuming_works_between_lines_with_the_same_timestamp(cut):
     position = Position(LogsRequest())
     assert all(map(position.is_new, LOG[:cut]))
     assert _rest(position) == LOG[cut:]
 
 
-def test_a_tail_is_not_told_twice():
+def test_a_tail_is_not_delivered_twice():
     position = Position(LogsRequest(tail=1))
     assert position.is_new(LOG[4])
     assert _rest(position) == LOG[5:]
 
 
 @pytest.mark.parametrize(("first", "cut"), [(0, 1), (0, 3), (1, 3), (2, 3), (2, 4)])
-def test_a_write_goes_on_after_as_many_lines_as_the_tail_has(first, cut):
+def test_resuming_works_after_a_tail_that_starts_within_one_write(first, cut):
     position = Position(LogsRequest(tail=cut - first))
     assert all(map(position.is_new, LOG[first:cut]))
     assert _rest(position) == LOG[cut:]
 
 
-def test_nor_where_its_lines_are_alike():
+def test_identical_lines_of_a_tail_are_not_repeated():
     position = Position(LogsRequest(tail=1))
     assert position.is_new(LOG[0])
     position.rest()
     assert not any(map(position.is_new, [LOG[0]] * 3))
 
 
-def test_neither_a_quiet_stream_nor_a_clock_set_back_has_all_read_again():
+def test_a_quiet_stream_or_a_clock_set_back_does_not_reread_the_whole_log():
     position = Position(LogsRequest())
     assert all(map(position.is_new, (replace(LOG[0], stream="stderr"), LOG[5], LOG[0])))
     assert position.rest().since > LOG[4].nanos / 1e9

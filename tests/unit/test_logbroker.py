@@ -20,7 +20,7 @@ Answers = Callable[[Demand], AsyncIterator[AnswerMessage]]
 
 
 async def agent(broker: LogBroker, node_id: str, answers: Answers, listening: asyncio.Event) -> None:
-    """An agent that answers every demand."""
+    """An agent that answers every stream request (`Demand`)."""
     demands = broker.listen(node_id)
     step = asyncio.ensure_future(anext(demands))
     await asyncio.sleep(0)
@@ -39,7 +39,7 @@ async def agent(broker: LogBroker, node_id: str, answers: Answers, listening: as
 
 
 class Agents:
-    """Agents that run while the block does."""
+    """Agents that run for the duration of the block."""
 
     def __init__(self, broker: LogBroker, **answers: Answers) -> None:
         self._broker, self._answers = broker, answers
@@ -71,7 +71,7 @@ def broker() -> LogBroker:
     return LogBroker(SeededIds(1))
 
 
-async def test_a_demand_gets_the_answer_of_its_node(broker: LogBroker) -> None:
+async def test_a_stream_request_gets_the_answer_of_its_node(broker: LogBroker) -> None:
     async with Agents(broker, n1=lines(1, 2), n2=lines(3)):
         async with broker.ask("n1", Demand(id="", logs=LogsRequest())) as conversation:
             found = [a.log.nanos async for a in conversation.answers() if a.log is not None]
@@ -112,7 +112,9 @@ async def test_a_node_that_never_answers_is_unavailable(
     await demands.aclose()
 
 
-async def test_a_node_that_is_lost_before_it_answers_is_told_at_once(broker: LogBroker) -> None:
+async def test_a_node_that_disconnects_before_it_answers_fails_the_request_immediately(
+    broker: LogBroker,
+) -> None:
     demands = broker.listen("n1")
     step = asyncio.ensure_future(anext(demands))
     await asyncio.sleep(0)
@@ -123,7 +125,7 @@ async def test_a_node_that_is_lost_before_it_answers_is_told_at_once(broker: Log
             await anext(conversation.answers())
 
 
-async def test_an_answer_that_breaks_off_is_lost(broker: LogBroker) -> None:
+async def test_an_interrupted_answer_is_marked_as_lost(broker: LogBroker) -> None:
     reached = asyncio.Event()
 
     async def stuck(demand: Demand) -> AsyncIterator[AnswerMessage]:
@@ -141,7 +143,7 @@ async def test_an_answer_that_breaks_off_is_lost(broker: LogBroker) -> None:
             assert conversation.lost
 
 
-async def test_an_answer_without_a_demand_or_from_another_node_is_refused(broker: LogBroker) -> None:
+async def test_an_unrequested_answer_or_one_from_another_node_is_refused(broker: LogBroker) -> None:
     async def first(id: str) -> AsyncIterator[AnswerMessage]:
         yield AnswerMessage(demand_id=id)
 
@@ -156,7 +158,7 @@ async def test_an_answer_without_a_demand_or_from_another_node_is_refused(broker
     await demands.aclose()
 
 
-async def test_a_reader_that_is_slow_holds_the_agent_back(broker: LogBroker) -> None:
+async def test_a_slow_reader_applies_backpressure_to_the_agent(broker: LogBroker) -> None:
     sent = 0
 
     async def much(demand: Demand) -> AsyncIterator[AnswerMessage]:
@@ -175,7 +177,7 @@ async def test_a_reader_that_is_slow_holds_the_agent_back(broker: LogBroker) -> 
             assert len([a async for a in answers]) == 4_999
 
 
-async def test_an_asker_that_goes_away_ends_the_agents_stream(broker: LogBroker) -> None:
+async def test_a_client_that_disconnects_ends_the_agents_stream(broker: LogBroker) -> None:
     ended = asyncio.Event()
 
     async def endless(demand: Demand) -> AsyncIterator[AnswerMessage]:
@@ -215,7 +217,7 @@ async def test_input_reaches_the_agent_in_order_and_ends(broker: LogBroker) -> N
     await demands.aclose()
 
 
-async def test_a_second_listener_takes_over_what_was_not_taken(broker: LogBroker) -> None:
+async def test_a_second_listener_takes_over_pending_requests(broker: LogBroker) -> None:
     first = broker.listen("n1")
     step = asyncio.ensure_future(anext(first))
     await asyncio.sleep(0)
@@ -246,7 +248,7 @@ async def test_logs_of_several_nodes_come_in_order_of_time_with_their_names() ->
     assert {(m.service_name, m.node_id) for m in found} == {("web", "n1"), ("web", "n2")}
 
 
-async def test_a_node_that_is_away_costs_a_warning_and_its_own_lines() -> None:
+async def test_an_unreachable_node_gives_a_warning_instead_of_its_lines() -> None:
     async def broken(demand: Demand) -> AsyncIterator[AnswerMessage]:
         yield AnswerMessage(reply=NodeReply(kind="error", text="disk full"))
 
@@ -290,7 +292,7 @@ async def test_logs_of_a_node_are_those_of_its_tasks() -> None:
     assert asked == [("t1",)]
 
 
-async def test_following_takes_up_tasks_that_start_later_and_ends_with_the_lead() -> None:
+async def test_following_includes_tasks_that_start_later_and_ends_with_leadership() -> None:
     async def once(demand: Demand) -> AsyncIterator[AnswerMessage]:
         assert demand.logs is not None
         for id in demand.logs.tasks:

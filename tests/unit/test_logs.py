@@ -78,7 +78,7 @@ def test_lines(line: str, expected: LogLine | None) -> None:
     assert Parser("t").parse(line.encode()) == expected
 
 
-async def test_nothing_there(paths: Paths) -> None:
+async def test_a_missing_log_is_empty(paths: Paths) -> None:
     assert await read(paths) == []
     assert await read(paths, tail=5) == []
 
@@ -92,7 +92,7 @@ async def test_files_in_order(paths: Paths) -> None:
         assert await read(paths, tail=count) == [f"{n}\n" for n in range(25)][25 - min(25, count) :]
 
 
-async def test_only_rotated_ones_left(paths: Paths) -> None:
+async def test_rotated_files_are_read_without_a_current_one(paths: Paths) -> None:
     write(paths, "log.1", *numbered(0, 3))
     assert await read(paths) == ["0\n", "1\n", "2\n"]
 
@@ -118,7 +118,7 @@ async def test_times(paths: Paths) -> None:
 
 
 async def test_lines_after_a_clock_was_set_back_are_not_lost(paths: Paths) -> None:
-    hours = ("03", "03", "04", "04", "03", "03")  # it was an hour ahead for a while
+    hours = ("03", "03", "04", "04", "03", "03")  # the clock was an hour ahead for a while
     lines = (f"2026-01-02T{hour}:04:{n:02d}.500000000+00:00 stdout F {n}" for n, hour in enumerate(hours))
     write(paths, "log", *lines)
     os.utime(paths.task_state("t") / "log", (SECOND + 1, SECOND + 1))
@@ -126,7 +126,7 @@ async def test_lines_after_a_clock_was_set_back_are_not_lost(paths: Paths) -> No
     assert await read(paths) == [f"{n}\n" for n in range(6)], "in the order in which they were written"
 
 
-async def test_pieces_count_as_one_line(paths: Paths) -> None:
+async def test_the_parts_of_a_split_line_count_as_one_line(paths: Paths) -> None:
     write(
         paths,
         "log",
@@ -141,7 +141,7 @@ async def test_pieces_count_as_one_line(paths: Paths) -> None:
     assert await read(paths, tail=3) == ["first\n", "a", "b", "c\n", "open"]
 
 
-async def test_torn_last_line_waits(paths: Paths) -> None:
+async def test_an_incomplete_last_line_is_not_returned_yet(paths: Paths) -> None:
     (paths.task_state("t") / "log").write_text(f"{stamp(0)} stdout F whole\n{stamp(1)} stdout F to")
     assert await read(paths) == ["whole\n"]
     assert await read(paths, tail=1) == ["whole\n"]
@@ -156,7 +156,7 @@ async def test_tail_over_many_blocks(paths: Paths, monkeypatch: pytest.MonkeyPat
             assert await read(paths, tail=count) == [f"{n}\n" for n in range(100 - count, 100)]
 
 
-async def test_following_an_ended_task_ends(paths: Paths) -> None:
+async def test_following_a_finished_task_returns(paths: Paths) -> None:
     write(paths, "log", *numbered(0, 3))
     (paths.run / "exits").mkdir(parents=True)
     (paths.run / "exits/t").write_text("0")
@@ -193,8 +193,8 @@ def test_no_rotation_without_a_monitor(paths: Paths) -> None:
     assert os.listdir(paths.task_state("t")) == ["log"]  # noqa: PTH208
 
 
-async def test_back_in_time(paths: Paths) -> None:
-    """The last lines before any moment, whatever the files' sizes and the lines' lengths."""
+async def test_tail_with_until_returns_the_last_lines_before_that_time(paths: Paths) -> None:
+    """This holds for any time, file sizes and line lengths."""
     moments = [f"2026-01-02T03:04:{n // 2:02d}.{n % 2 * 500:03d}000000+00:00" for n in range(60)]
     written = [f"{when} stdout F {n}{'x' * (n * 397 % (n % 3 * 4000 + 1))}" for n, when in enumerate(moments)]
     write(paths, "log", *written[35:])

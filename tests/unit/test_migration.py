@@ -117,7 +117,7 @@ def test_a_port_that_swarm_chose_is_kept_in_both_directions(docker: Inventory) -
         "<<",
     ],
 )
-def test_values_survive_the_file(docker: Inventory, text: str) -> None:
+def test_values_are_unchanged_by_the_generated_file(docker: Inventory, text: str) -> None:
     container_spec(docker, "shop_web").update(Env=[f"A={text}"], Args=[text], Labels={"a": text})
     web = deployed(planned(docker, "shop"))["web"].task.container
     assert (web.env, web.args, web.labels["a"]) == ((f"A={text}",), (text,), text)
@@ -303,7 +303,7 @@ def _log_plugin(docker: Inventory) -> None:
         (lambda docker: machine(docker, "w1").info.update(SecurityOptions=["name=userns"]), "maps user ids"),
     ],
 )
-def test_what_cannot_be_carried_blocks_the_stack(
+def test_settings_that_cannot_be_migrated_block_the_stack(
     docker: Inventory, change: Callable[[Inventory], Inventory | None], words: str
 ) -> None:
     docker = change(docker) or docker
@@ -339,7 +339,7 @@ _USER = TaskSpec(container=ContainerSpec(mounts=(Mount(source="shop_data", targe
         ),
     ],
 )
-def test_what_pyswarm_already_has_is_never_replaced(docker: Inventory, target: Target, words: str) -> None:
+def test_existing_pyswarm_objects_are_never_replaced(docker: Inventory, target: Target, words: str) -> None:
     assert words in "\n".join(planned(docker, "shop", target).blockers)
 
 
@@ -436,7 +436,7 @@ def test_the_journal_keeps_a_record_privately_and_admits_one_run(docker: Invento
 
 
 class Manager:
-    """The Swarm manager's daemon, and the command on a machine without a pyswarm cluster."""
+    """A fake of the Swarm manager's Docker daemon, and the command, on a machine without a pyswarm cluster."""
 
     def __init__(self, docker: Inventory, directory: Path) -> None:
         local = docker.machines[0]

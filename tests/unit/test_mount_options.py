@@ -30,7 +30,7 @@ def test_tmpfs(entry: str, mount: Mount) -> None:
 
 
 @pytest.mark.parametrize("option", ["uid=tv", "mode=9", "size=", "bind", "exec=1", "remount", "lowerdir=/"])
-def test_what_a_tmpfs_does_not_take(option: str) -> None:
+def test_invalid_tmpfs_options_are_refused(option: str) -> None:
     with pytest.raises(Invalid, match=option):
         tmpfs(f"/x:{option}")
 
@@ -44,5 +44,5 @@ def test_what_a_tmpfs_does_not_take(option: str) -> None:
         ("addr=10.0.0.1,rw", "addr=10.0.0.1,rw"),
     ],
 )
-def test_passwords_are_not_told(text: str, shown: str) -> None:
+def test_passwords_are_masked(text: str, shown: str) -> None:
     assert without_passwords(text) == shown

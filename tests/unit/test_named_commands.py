@@ -22,13 +22,13 @@ SOURCES = sorted(
 PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
 QUOTED = re.compile(r"[`']pyswarm ((?:[^`']|'[^`']*'(?=.*`))*)[`']")
 BEGINNING = re.compile(r"[`']pyswarm ")
-"""Of what a module must hold for any of its strings to match `QUOTED`: reading all as Python takes seconds."""
+"""A quick filter for modules whose strings could match `QUOTED`. Parsing all modules would take seconds."""
 SHELL_BLOCK = re.compile(r"```(?:sh|console)\n(.*?)```", re.DOTALL)
 LINE = re.compile(r"^ *(?:\$ )?(?:sudo )?pyswarm (.+)$", re.MULTILINE)
 
 
 def texts(source: Path) -> Iterator[str]:
-    """Every string of a module, what is filled in as X."""
+    """Yield every string in a module, with X in place of each f-string expression."""
     for node in ast.walk(ast.parse(source.read_text())):
         if isinstance(node, ast.JoinedStr):
             yield "".join(str(p.value) if isinstance(p, ast.Constant) else "X" for p in node.values)
@@ -37,7 +37,7 @@ def texts(source: Path) -> Iterator[str]:
 
 
 def wrong(words: list[str]) -> str:
-    """What of a command line does not exist; "" for nothing."""
+    """Describe the part of a command line that does not exist, or return "" if it is valid."""
     command: click.Command = cli
     known = _flags(command)
     for position, word in enumerate(words):
@@ -72,7 +72,7 @@ def _valued(command: click.Command) -> set[str]:
 
 
 def _together(word: str, known: set[str]) -> bool:
-    """`-it` for `-i -t`."""
+    """Return whether the word combines known short flags, such as `-it` for `-i -t`."""
     return not word.startswith("--") and all(f"-{letter}" in known for letter in word[1:])
 
 
@@ -85,7 +85,7 @@ def _words(text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("source", SOURCES, ids=lambda p: p.relative_to(ROOT).as_posix())
-def test_messages(source: Path) -> None:
+def test_commands_in_messages_exist(source: Path) -> None:
     speaks = BEGINNING.search(source.read_text())
     named = {each for text in texts(source) for each in QUOTED.findall(text)} if speaks else set[str]()
     problems = [problem for each in sorted(named) if (problem := wrong(_words(each)))]
@@ -93,14 +93,14 @@ def test_messages(source: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda p: p.name)
-def test_documents(page: Path) -> None:
+def test_commands_in_documents_exist(page: Path) -> None:
     text = page.read_text()
     named = {*QUOTED.findall(text), *LINE.findall("".join(SHELL_BLOCK.findall(text)).replace("\\\n", ""))}
     problems = [problem for each in sorted(named) if (problem := wrong(_words(each)))]
     assert problems == []
 
 
-def test_wrong_ones_are_found() -> None:
+def test_the_check_detects_wrong_commands() -> None:
     assert wrong(["service", "frobnicate"]) == "service frobnicate: no such command"
     assert wrong(["node", "update", "--colour", "red"]) == "node update --colour: no such flag"
     assert wrong(["exec", "-it", "web", "sh", "--nope"]) == ""

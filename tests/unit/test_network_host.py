@@ -17,7 +17,9 @@ def _filtered(bridge: Path) -> list[str]:
     return [path.read_text().strip() for path in sorted(bridge.iterdir())]
 
 
-def test_the_bridge_filter_is_loaded_for_us_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_loading_the_bridge_filter_does_not_affect_the_hosts_bridges(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     bridge = tmp_path / "bridge"
     modprobe = tmp_path / "modprobe"
     modprobe.write_text(BRIDGE_FILTER.format(bridge))

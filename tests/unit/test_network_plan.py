@@ -66,7 +66,7 @@ WEB = ServiceEntry(service_id="web", name="web", vip="10.0.1.2", names=("web", "
 LOCAL, REMOTE = member("t1", "10.0.1.10"), member("t2", "10.0.1.11", addr=THERE)
 
 
-def test_macs_are_dockers_and_tell_nodes_apart() -> None:
+def test_macs_follow_dockers_scheme_and_differ_between_nodes() -> None:
     assert addresses.task_mac("10.0.1.10/24") == "02:42:0a:00:01:0a"
     assert addresses.node_mac(HERE) == "02:43:c0:00:02:01"
     assert addresses.node_mac("2001:db8::1") != addresses.node_mac("2001:db8::2")
@@ -74,7 +74,7 @@ def test_macs_are_dockers_and_tell_nodes_apart() -> None:
     assert addresses.task_mac("2001:db8::1").startswith("02:42:")
 
 
-def test_network_with_a_member_here_and_one_there() -> None:
+def test_network_with_a_local_and_a_remote_member() -> None:
     found = overlay.plan_network(table(LOCAL, REMOTE, services=(WEB,)), NODE)
     assert (found.bridge, found.vxlan, found.mtu) == ("br4097", "vx4097", 1450)
     assert found.addresses == {"10.0.1.1/24", "10.0.1.2/32"}
@@ -103,7 +103,7 @@ def test_only_healthy_members_get_connections_and_without_one_there_is_no_rule()
     assert "10.0.1.2/32" in found.addresses, "the fabric still owns the VIP, and refuses"
 
 
-def test_an_encrypted_network_goes_another_way_with_smaller_packets() -> None:
+def test_an_encrypted_network_uses_the_tunnel_and_a_smaller_mtu() -> None:
     plain = table(LOCAL, REMOTE, member("t3", "10.0.1.12", addr="192.0.2.3"))
     secret = table(*plain.members, driver=Driver(name="overlay", options={"encrypted": "true"}))
     secret = replace(
@@ -116,7 +116,7 @@ def test_an_encrypted_network_goes_another_way_with_smaller_packets() -> None:
     assert (overlay.unreached(secret, NODE), overlay.unreached(plain, NODE)) == (["192.0.2.3"], ())
 
 
-def test_a_network_of_both_families_has_rules_of_both() -> None:
+def test_a_dual_stack_network_has_ipv4_and_ipv6_rules() -> None:
     both = table(
         replace(LOCAL, address6="fd00:1::a"), services=(replace(WEB, vip6="fd00:1::2"),), enable_ipv6=True
     )
@@ -132,7 +132,7 @@ def test_a_network_of_both_families_has_rules_of_both() -> None:
     assert names.names["tasks.web"] == ("10.0.1.10", "fd00:1::a")
 
 
-def test_internal_network_has_a_route_instead_of_a_gateway_and_no_way_out() -> None:
+def test_an_internal_network_has_no_gateway_and_no_egress() -> None:
     found = overlay.plan_network(table(LOCAL, internal=True), NODE)
     assert found.addresses == frozenset() and found.routes == {"10.0.1.0/24"}
     assert found.rules.elements["egress"] == {} and found.rules.elements["subnets"] == {}
@@ -218,7 +218,7 @@ def test_ports_of_one_address_of_the_host_get_a_transit_address_of_their_own() -
     assert found.host.elements["ports"] == {"tcp . 80": "169.254.9.2 . 80"}
 
 
-def test_host_mode_ports_and_who_comes_first() -> None:
+def test_precedence_of_host_mode_ports_over_ingress_ports() -> None:
     port = PortConfig(target_port=80, published_port=8080, publish_mode="host")
     own = published_ports.Published(task_id="t1", port=port, address="10.0.1.10")
     ingress = IngressPort(service_id="s", port=replace(port, publish_mode="ingress"))
@@ -229,7 +229,7 @@ def test_host_mode_ports_and_who_comes_first() -> None:
     )
 
 
-def test_ipv6_clients_are_led_where_every_server_listens_for_them() -> None:
+def test_ipv6_clients_are_forwarded_if_every_task_listens_on_ipv6() -> None:
     def served(*addresses: str, port: int = 80) -> published_ports.PortPlan:
         entry = IngressPort(
             service_id="s",
@@ -311,13 +311,13 @@ def test_default_route(specs: tuple[NetworkAttachmentSpec, ...], expected: str) 
     assert {name for name, gateways in routes.items() if gateways} == {position}
 
 
-def test_link_local_addresses_stand_beside_the_own_one() -> None:
+def test_link_local_addresses_are_added_to_the_tasks_address() -> None:
     wish = NetworkAttachmentSpec(target="a", link_local=("169.254.7.7", "fe80::7"))
     made = interfaces.plan_task(task(attachment("a", "10.0.1.9/24"), specs=(wish,)), TABLES, PLANS)
     assert made.interfaces[0].addresses == ("10.0.1.9/24", "169.254.7.7/16"), "the network has no IPv6"
 
 
-def test_ingress_is_the_way_out_when_nothing_else_is() -> None:
+def test_the_ingress_network_is_the_default_route_if_no_other_network_is() -> None:
     made = task(attachment("hidden", "10.0.3.9/24"), attachment("ingress", "10.0.0.9/24"))
     assert way_out(made) == [("eth0", ()), ("eth1", ("10.0.0.1",))]
     assert interfaces.plan_task(made, TABLES, PLANS).interfaces[1].source_gateways == (
@@ -326,13 +326,13 @@ def test_ingress_is_the_way_out_when_nothing_else_is() -> None:
     assert published_ports.answer_addresses([made], TABLES) == {}
 
 
-def test_connections_lead_to_the_address_that_answers() -> None:
+def test_published_ports_lead_to_the_address_that_the_task_replies_from() -> None:
     made = task(attachment("ingress", "10.0.0.9/24"), attachment("a", "10.0.1.9/24"))
     assert published_ports.answer_addresses([made], TABLES) == {"10.0.0.9": "10.0.1.9"}
     assert published_ports.published_address(made, TABLES, "") == "10.0.1.9"
 
 
-def test_names_are_looked_for_by_priority_of_the_networks() -> None:
+def test_names_are_resolved_in_order_of_network_priority() -> None:
     attachments = [attachment(name, f"10.0.{number}.9/24") for number, name in enumerate("abc", 1)]
     specs = (NetworkAttachmentSpec(target="a"), NetworkAttachmentSpec(target="c", priority=5))
     assert service_names.by_priority(task(*attachments, specs=specs)) == ("c", "a", "b")
@@ -347,7 +347,7 @@ def test_interface_names() -> None:
     assert [i.name for i in interfaces.plan_task(made, TABLES, PLANS).interfaces] == ["eth1", "eth0"]
 
 
-def test_a_table_that_is_not_here_is_named() -> None:
+def test_a_missing_network_table_is_reported() -> None:
     with pytest.raises(Unavailable, match="network missing"):
         interfaces.plan_task(task(attachment("missing", "10.9.0.9/24")), TABLES, PLANS)
 
@@ -442,7 +442,7 @@ def test_zone() -> None:
     )
 
 
-def test_a_service_without_names_has_none() -> None:
+def test_a_service_without_dns_names_does_not_resolve() -> None:
     """On the ingress network services have a VIP and no name."""
     zones = [service_names.zone(table(services=(replace(WEB, names=()),)))]
     assert service_names.lookup(zones, "web") is None and service_names.reverse_lookup(zones, WEB.vip) == ""
@@ -457,8 +457,8 @@ def test_the_first_network_that_knows_a_name_answers() -> None:
     assert service_names.lookup([second, first], "web") == ("10.0.1.3",)
 
 
-def test_names_of_ones_own_stack_come_first() -> None:
-    """Two stacks of the same file share a proxy's network; containers of Compose projects do, too."""
+def test_names_of_the_containers_own_stack_take_precedence() -> None:
+    """Two stacks from the same file share a proxy's network. Containers of Compose projects can do the same."""
     zoo = ServiceEntry(service_id="z", name="zoo_app", vip="10.0.1.3", names=("zoo_app", "app"), stack="zoo")
     abc = ServiceEntry(service_id="a", name="abc_app", vip="10.0.1.4", names=("abc_app", "app"), stack="abc")
     own = replace(abc, vip="10.0.2.4")
@@ -486,13 +486,13 @@ def test_transit_addresses_differ_by_prefix_and_avoid_metadata() -> None:
         assert not host.startswith("169.254.169.") and fabric.endswith(".2")
 
 
-def test_links_stay_where_they_are_when_networks_come_and_go() -> None:
+def test_interfaces_keep_their_position_when_networks_are_added_or_removed() -> None:
     assert interfaces.places(("a", "b"), ["b", "c"]) == ("c", "b"), "a new one takes the place that is free"
     assert interfaces.places(("a", "b"), ["b"]) == (interfaces.NOWHERE, "b")
     assert interfaces.places((interfaces.NOWHERE, "b"), ["b", "c", "d"]) == ("c", "b", "d")
 
 
-def test_a_link_is_a_name_of_one_task_alone() -> None:
+def test_a_link_alias_resolves_only_for_its_own_task() -> None:
     zone = service_names.Zone(network="net", names={"db": ("10.0.0.2",)}, reverse={})
     own = service_names.linked([zone], {"database": "db", "cache": "redis"})
     assert service_names.lookup([own, zone], "database") == ("10.0.0.2",)

@@ -14,7 +14,7 @@ A = Ruleset(
 )
 
 
-def test_no_difference_is_no_text() -> None:
+def test_an_unchanged_ruleset_gives_no_commands() -> None:
     assert nft.change("ip t", A, A) == ""
     assert nft.change("ip t", Ruleset(), Ruleset(elements={"vips": {}})) == ""
 
@@ -30,7 +30,7 @@ def test_first_load_makes_chains_before_elements() -> None:
     ]
 
 
-def test_a_changed_chain_is_written_anew_in_place() -> None:
+def test_a_changed_chain_is_rewritten_in_place() -> None:
     changed = Ruleset(chains={**A.chains, "one": ("dnat to 10.0.0.9",)}, elements=A.elements)
     assert nft.change("ip t", A, changed).splitlines() == [
         "flush chain ip t one",
@@ -38,7 +38,7 @@ def test_a_changed_chain_is_written_anew_in_place() -> None:
     ]
 
 
-def test_a_chain_goes_after_what_leads_to_it() -> None:
+def test_a_chain_is_deleted_after_the_elements_that_refer_to_it() -> None:
     left = Ruleset(chains={"two": A.chains["two"]}, elements={"vips": {"y": "goto two"}, "same": {"k": ""}})
     assert nft.change("ip t", A, left).splitlines() == [
         "delete element ip t vips { x : goto one }",
@@ -46,7 +46,7 @@ def test_a_chain_goes_after_what_leads_to_it() -> None:
     ]
 
 
-def test_a_changed_value_is_taken_out_and_put_in() -> None:
+def test_a_changed_element_is_deleted_and_added_again() -> None:
     changed = Ruleset(
         chains=A.chains, elements={"vips": {"x": "goto two", "y": "goto two"}, "same": {"k": ""}}
     )
@@ -77,5 +77,5 @@ def test_replacing_a_table_is_one_transaction() -> None:
         nft.host_base("pyswarm_x", "x-up", "169.254.1.1"),
     ],
 )
-def test_bases_are_whole(text: str) -> None:
+def test_the_base_tables_have_balanced_braces(text: str) -> None:
     assert text.count("{") == text.count("}")

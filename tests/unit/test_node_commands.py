@@ -68,7 +68,7 @@ RELEASED = {
     "volume.prune": "all keep",
     "volume.rm": "name force",
 }
-"""What version 0.1.0 may ask, and with which arguments."""
+"""The commands that version 0.1.0 can send, with their arguments."""
 
 TEXT = st.text(min_size=1, max_size=5)
 LISTS = st.dictionaries(TEXT, st.lists(TEXT, max_size=2), max_size=2)
@@ -97,13 +97,15 @@ VALUES: dict[str, st.SearchStrategy[Any]] = {
 @pytest.mark.parametrize("request_", REQUESTS, ids=lambda each: each.verb)
 @settings(deadline=None, max_examples=20)
 @given(data=st.data())
-def test_what_goes_out_comes_in(request_: type[NodeRequest[Any]], data: st.DataObject) -> None:
+def test_commands_survive_encoding_and_decoding(
+    request_: type[NodeRequest[Any]], data: st.DataObject
+) -> None:
     chosen = {each.name: data.draw(VALUES[str(each.type)]) for each in own_fields(request_)}
     made = request_(**chosen)
     assert read(request_, made.command().args) == made
 
 
-def test_each_command_is_served_by_one_room() -> None:
+def test_each_command_has_exactly_one_handler() -> None:
     nothing: Any = None
     config: Any = SimpleNamespace(state=Path())
     rooms = (
@@ -135,7 +137,7 @@ def test_the_first_release_is_understood(verb: str) -> None:
         ({"task": "x", "timeout": "soon"}, "task.restart: timeout cannot be 'soon'"),
     ],
 )
-def test_what_is_no_argument_is_named(arguments: object, words: str) -> None:
+def test_invalid_arguments_are_reported(arguments: object, words: str) -> None:
     with pytest.raises(Invalid) as raised:
         read(node_commands.Restart, json.dumps(arguments))
     assert str(raised.value) == words

@@ -1,4 +1,4 @@
-"""A node's own settings, from flags to what it keeps."""
+"""A node's own settings, from the command line flags to the values that the node stores."""
 
 from __future__ import annotations
 
@@ -57,12 +57,12 @@ NOTHING: dict[str, Any] = {
         ({}, {}),
     ],
 )
-def test_flags_change_what_they_name(given: dict[str, Any], found: dict[str, Any]) -> None:
+def test_flags_change_only_their_own_setting(given: dict[str, Any], found: dict[str, Any]) -> None:
     assert changes({**NOTHING, **given}, PRESENT) == found
     assert set(_checked(found)) == set(found), "the node takes it"
 
 
-def test_what_is_not_there_is_not_removed() -> None:
+def test_removing_a_missing_value_is_an_error() -> None:
     with pytest.raises(Invalid, match="no generic resource 'fpga'"):
         changes({**NOTHING, "generic_resource_rm": ("fpga",)}, PRESENT)
 
@@ -80,7 +80,7 @@ def test_what_is_not_there_is_not_removed() -> None:
         {"registry_mirrors": ["https://m/path"]},
     ],
 )
-def test_a_node_takes_nothing_else(bad: dict[str, Any]) -> None:
+def test_a_node_refuses_other_settings(bad: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
         _checked(bad)
 
@@ -93,7 +93,7 @@ def test_a_node_takes_nothing_else(bad: dict[str, Any]) -> None:
         ({"log_format": "json"}, True, True),
     ],
 )
-async def test_whoever_reads_a_setting_begins_anew(
+async def test_only_the_daemons_that_use_a_changed_setting_restart(
     change: dict[str, Any], manager: bool, agent: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     restarted = asyncio.get_running_loop().create_future()

@@ -66,7 +66,7 @@ def channel(swarm, name: str = "ops") -> Channel:
 
 
 def told(swarm, name: str = "ops") -> list[str]:
-    """Have a new leader look at the cluster once, and return the titles in the channel's outbox."""
+    """Let a new leader check the cluster once, and return the titles in the channel's outbox."""
     call(swarm, new_watcher(swarm)._look())
     return [each.title for each in channel(swarm, name).outbox]
 
@@ -147,7 +147,9 @@ def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
     assert "pyswarm system prune" in channel(swarm).outbox[0].body
 
 
-def test_a_crash_loop_is_reported_with_its_log_unless_a_deploy_was(swarm, project, monkeypatch):
+def test_a_crash_loop_is_reported_with_its_log_unless_a_failed_deploy_already_was(
+    swarm, project, monkeypatch
+):
     play = stack_releases._next_status
     monkeypatch.setattr(
         stack_releases, "_next_status", lambda *given: (s := play(*given)) and replace(s, container_id="c")
@@ -171,7 +173,7 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_deploy_was(swarm, projec
     assert told(swarm)[2:] == ["Resolved: Service api keeps crashing"]
 
 
-def test_a_dead_channel_keeps_its_messages_and_holds_up_no_other(swarm):
+def test_a_dead_channel_keeps_its_messages_and_does_not_block_others(swarm):
     with inbox.webhook() as dead, inbox.webhook() as alive, delivering(swarm):
         dead.status = 500
         swarm("notification", "add", "dead", dead.url)

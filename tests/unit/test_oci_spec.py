@@ -1,4 +1,4 @@
-"""A task as an OCI configuration: what Docker would give it, and what is refused."""
+"""Converting a task to an OCI configuration: the same settings as Docker's, and the refusal of invalid ones."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ V2 = CgroupLayout()
 
 
 def launch_of(**fields: Any) -> Launch:
-    """A launch; fields of Launch by their names, `resources`, and the rest of ContainerSpec."""
+    """Return a Launch. Keywords set its fields or `resources`; all other keywords set fields of ContainerSpec."""
     own = {name: fields.pop(name) for name in list(fields) if name in Launch.__dataclass_fields__}
     resources = fields.pop("resources", ResourceRequirements())
     values: dict[str, Any] = {"command": ("/bin/app",), **fields}
@@ -91,12 +91,12 @@ def test_command_line(command: Any, args: Any, expected: list[str]) -> None:
 
 
 @pytest.mark.parametrize("command", [(), ("",)])
-def test_nothing_to_run(command: tuple[str, ...]) -> None:
+def test_a_missing_command_is_refused(command: tuple[str, ...]) -> None:
     with pytest.raises(Invalid, match="command"):
         build(image=IMAGE, command=command)
 
 
-def test_init_goes_in_front() -> None:
+def test_init_wraps_the_command() -> None:
     made = config(init=True, host=Host(init="/usr/bin/catatonit"))
     assert made["process"]["args"] == ["/sbin/docker-init", "--", "/bin/app"]
     assert made["mounts"][-1] == {
@@ -128,7 +128,7 @@ def test_environment_precedence() -> None:
     )
 
 
-def test_user_and_rights_of_a_user() -> None:
+def test_user_groups_and_capabilities_of_a_non_root_user() -> None:
     process = config(user=(1000, 50, (50, 7, 8)))["process"]
     assert process["user"] == {"uid": 1000, "gid": 50, "additionalGids": [50, 7, 8]}
     assert list(process["capabilities"]) == ["bounding", "effective", "permitted"]
@@ -137,7 +137,7 @@ def test_user_and_rights_of_a_user() -> None:
     )
 
 
-def test_directory() -> None:
+def test_working_directory() -> None:
     image = replace(IMAGE, working_dir="/image")
     assert config()["process"]["cwd"] == "/"
     assert config(image=image)["process"]["cwd"] == "/image"
@@ -146,7 +146,7 @@ def test_directory() -> None:
         build(dir="relative")
 
 
-def test_names() -> None:
+def test_host_name_and_domain_name() -> None:
     made = config(domainname="example.org")
     assert made["hostname"] == "box"
     assert made["linux"]["sysctl"] == {"kernel.domainname": "example.org"}
@@ -225,7 +225,7 @@ def test_capabilities(add: tuple[str, ...], drop: tuple[str, ...], expected: set
     assert found["effective"] == found["permitted"] == found["bounding"]
 
 
-def test_default_capabilities_are_dockers_number() -> None:
+def test_default_capabilities_equal_dockers_mask() -> None:
     assert capabilities.from_mask(0xA80425FB) == frozenset(capabilities.DEFAULT)
     assert sum(1 << capabilities.ALL.index(name) for name in capabilities.DEFAULT) == 0xA80425FB
 
@@ -241,7 +241,7 @@ def test_capabilities_the_agent_lacks() -> None:
         build(cap_add=("NET_ADMINS",))
 
 
-def test_paths_hidden_and_protected() -> None:
+def test_masked_and_read_only_paths() -> None:
     linux = config()["linux"]
     assert "/proc/kcore" in linux["maskedPaths"]
     assert "/proc/sys" in linux["readonlyPaths"]
@@ -367,7 +367,7 @@ def test_namespaces() -> None:
         {"isolation": "hyperv"},
     ],
 )
-def test_what_a_node_has_not_is_refused(fields: dict[str, Any]) -> None:
+def test_features_that_the_node_lacks_are_refused(fields: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
         build(**fields)
 
@@ -457,7 +457,7 @@ def test_memory_reservation_alone() -> None:
     assert limits(reservations=Resources(memory=MIB))["memory"] == {"reservation": MIB}
 
 
-def test_what_this_kernel_cannot_is_said() -> None:
+def test_limits_that_the_kernel_lacks_are_reported() -> None:
     bare = replace(V1, swap=False, blkio_weight=False)
     wanted = resources(limits=Resources(memory=MIB), swap=0, blkio_weight=100)
     made = build(layout=bare, resources=wanted)
@@ -569,7 +569,7 @@ def test_device_rules() -> None:
 # ------------------------------------------------------------------------------------------------ text
 
 
-def test_text_is_the_configuration() -> None:
+def test_the_json_text_equals_the_configuration() -> None:
     made = build(annotations={"a": "ü"})
     assert json.loads(made.text()) == made.config
     pasted = json.loads(made.text('{"defaultAction":"X"}'))
@@ -594,6 +594,6 @@ def test_signals(text: str, number: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "SIGNOPE", "0", "65", "RTMIN+99", "RTMIN*3", "-9"])
-def test_no_signals(text: str) -> None:
+def test_invalid_signals(text: str) -> None:
     with pytest.raises(Invalid, match="stop_signal"):
         signal_number(text, "stop_signal")
