@@ -33,7 +33,7 @@ def service(replicas: int, scale: Autoscale) -> Service:
 
 
 def decide(service: Service, use: Mapping[str, TaskUse], tasks: int, now: float = NOW) -> Service:
-    """The service after one look of the autoscaler."""
+    """Return the service after one pass of the autoscaler."""
     up = TaskStatus(state=TaskState.RUNNING)
     state = State(SeededIds(1))
     state.load([service, *(Task(id=f"t{n}", service_id="s", slot=n + 1, status=up) for n in range(tasks))], 1)
@@ -53,7 +53,7 @@ def cores(*values: float) -> dict[str, TaskUse]:
         ((0.5, 0.5), 2),
         ((0.54, 0.54), 2),  # within 10%
         ((0.6, 0.6), 3),
-        ((10.0, 10.0), 6),  # at most 4 more (or the double)
+        ((10.0, 10.0), 6),  # at most 4 more replicas, or twice as many
         ((0.0, 0.0), 1),
     ],
 )
@@ -67,7 +67,7 @@ def test_bounds() -> None:
     assert service(9, Autoscale(min=1, max=3, cpu=0.5)).replicas == 3
 
 
-def test_the_larger_of_two_targets_counts() -> None:
+def test_the_target_that_needs_more_replicas_wins() -> None:
     use = {f"t{n}": TaskUse(at=NOW, nano_cpus=0.5 * CORE, memory=1 << 30) for n in range(2)}
     assert decide(service(2, Autoscale(cpu=0.5, memory=0.5)), use, 2).replicas == 4
 
@@ -77,18 +77,18 @@ def test_a_metric() -> None:
     assert decide(service(2, Autoscale(metric="network_rx", target=10.0)), use, 2).replicas == 6
 
 
-def test_missing_figures_calm() -> None:
+def test_tasks_without_usage_data_dampen_scaling() -> None:
     assert decide(service(4, Autoscale(cpu=0.5)), cores(1.0, 1.0), 4).replicas == 4
     assert decide(service(4, Autoscale(cpu=0.5)), cores(0.0), 4).replicas == 3
 
 
-def test_no_figures_no_change() -> None:
+def test_without_recent_usage_data_nothing_changes() -> None:
     assert decide(service(4, Autoscale(cpu=0.5)), {}, 4).autoscale_status is None
     old = {id: replace(use, at=NOW - STALE - 1) for id, use in cores(9.0, 9.0).items()}
     assert decide(service(2, Autoscale(cpu=0.5)), old, 2).autoscale_status is None
 
 
-def test_down_only_to_the_highest_recommendation_of_the_window() -> None:
+def test_scaling_down_stops_at_the_highest_recommendation_of_the_window() -> None:
     scaled = decide(service(2, Autoscale(cpu=0.5, cooldown=60.0)), cores(1.0, 1.0), 2)
     assert scaled.replicas == 4
     idle = cores(0.05, 0.05, 0.05, 0.05)
@@ -104,7 +104,7 @@ def test_equal_recommendations_are_not_written_again() -> None:
     assert decide(first, cores(0.5, 0.5), 2, NOW + 15) is first
 
 
-def test_the_meter_averages_between_looks() -> None:
+def test_the_meter_averages_between_samples() -> None:
     meter = Meter()
     meter.stats = stats = {"t": ContainerStats(task_id="t", timestamp=100.0, cpu_nanos=5 * CORE, memory=7)}
     assert meter.get("t") is None, "one figure of CPU time is no rate"
@@ -122,8 +122,8 @@ def test_the_meter_averages_between_looks() -> None:
     assert list(meter) == [] and len(meter) == 0
 
 
-def test_the_meter_keeps_nothing_of_tasks_that_have_ended() -> None:
-    """Nobody asks about those any more."""
+def test_the_meter_forgets_finished_tasks() -> None:
+    """Their usage is never queried again."""
     meter = Meter()
     for number in range(100):
         meter.stats = {f"t{number}": ContainerStats(task_id=f"t{number}", timestamp=100.0)}

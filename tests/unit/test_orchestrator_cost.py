@@ -1,5 +1,5 @@
-"""What one change costs in a large cluster: never a scan of everything. Counted in lines of Python that run, which no
-busy machine changes."""
+"""One change in a large cluster never causes a scan of all objects. The cost is counted in executed lines of Python, so
+the machine's load does not affect it."""
 
 from __future__ import annotations
 
@@ -69,7 +69,8 @@ def cluster() -> tuple[State, Planner]:
 
 
 def change(cluster: tuple[State, Planner], obj: Object) -> tuple[int, int]:
-    """Lines that run until everything that follows from the change is planned, and how much that is."""
+    """Return the number of lines that run until all consequences of the change are planned, and the size of that
+    plan."""
     state, planner = cluster
     transaction = Transaction(state, 2000.0)
     lines = 0
@@ -109,7 +110,7 @@ def test_one_task_that_fails(cluster: tuple[State, Planner]) -> None:
 
 
 def test_one_node_that_goes_down(cluster: tuple[State, Planner]) -> None:
-    """A task of each service moves, and each costs what one that fails does."""
+    """One task of each service moves, and each costs as much as one failed task."""
     node = cluster[0].view.get(Node, "n500")
     assert node is not None
     down = replace(node, status=NodeStatus(state=NodeState.DOWN, since=2000.0))

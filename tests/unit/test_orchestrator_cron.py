@@ -31,15 +31,16 @@ def shown(seconds: float | None) -> str:
         ("0 0 29 2 *", "2026-01-01 00:00", "2028-02-29 00:00"),
         ("0 12 * * mon-fri", "2026-01-02 13:00", "2026-01-05 12:00"),
         ("0 12 * * 7", "2026-01-01 00:00", "2026-01-04 12:00"),
-        ("0 0 13 * fri", "2026-01-01 00:00", "2026-01-02 00:00"),  # either day
-        ("0 0 */10 * fri", "2026-01-01 00:00", "2026-05-01 00:00"),  # `*`: both
+        # the day of the month or the weekday must match
+        ("0 0 13 * fri", "2026-01-01 00:00", "2026-01-02 00:00"),
+        ("0 0 */10 * fri", "2026-01-01 00:00", "2026-05-01 00:00"),  # with `*`, both must match
         ("5,10-12/2 0 1 jan,jul *", "2026-01-01 00:05", "2026-01-01 00:10"),
         ("@hourly", "2026-01-01 00:30", "2026-01-01 01:00"),
         ("@yearly", "2026-01-01 00:00", "2027-01-01 00:00"),
         ("59 23 31 12 *", "2026-12-31 23:58", "2026-12-31 23:59"),
     ],
 )
-def test_next(schedule: str, after: str, following: str) -> None:
+def test_next_run_time(schedule: str, after: str, following: str) -> None:
     assert shown(parse(schedule).next_after(at(after))) == following
 
 
@@ -73,7 +74,7 @@ def test_every() -> None:
         ("", "has 0 fields"),
     ],
 )
-def test_refused(schedule: str, message: str) -> None:
+def test_invalid_schedules_are_refused(schedule: str, message: str) -> None:
     with pytest.raises(Invalid, match=message):
         parse(schedule)
 
@@ -92,15 +93,15 @@ def test_unknown_zone() -> None:
         ("30 2 * * *", "2026-03-29 01:00", "2026-03-30 00:30"),  # and not again
         ("30 */2 * * *", "2026-03-29 00:00", "2026-03-29 01:00"),
         ("30 2 * * *", "2026-10-24 12:00", "2026-10-25 00:30"),  # 02:30 comes twice on 25 October:
-        ("30 2 * * *", "2026-10-25 00:30", "2026-10-26 01:30"),  # once is enough,
-        ("30 * * * *", "2026-10-25 00:30", "2026-10-25 01:30"),  # unless every hour is meant
+        ("30 2 * * *", "2026-10-25 00:30", "2026-10-26 01:30"),  # the job runs only once,
+        ("30 * * * *", "2026-10-25 00:30", "2026-10-25 01:30"),  # unless it is scheduled for every hour
     ],
 )
 def test_daylight_saving(schedule: str, after: str, following: str) -> None:
     assert shown(parse(schedule, "Europe/Berlin").next_after(at(after))) == following
 
 
-def test_the_latest_missed() -> None:
+def test_the_most_recent_missed_run() -> None:
     schedule = parse("0 3 * * *")
     assert shown(schedule.latest_until(at("2026-01-01 00:00"), at("2026-01-20 12:00"))) == "2026-01-20 03:00"
     assert schedule.latest_until(at("2026-01-01 03:00"), at("2026-01-02 02:59")) is None
@@ -126,7 +127,9 @@ _SCHEDULES = st.sampled_from(
     zone=st.sampled_from(["", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Australia/Lord_Howe"]),
     when=st.integers(1_500_000_000, 1_900_000_000),
 )
-def test_next_is_later_and_is_what_was_missed_then(schedule: str, zone: str, when: int) -> None:
+def test_the_next_run_time_is_later_and_agrees_with_the_most_recent_missed_run(
+    schedule: str, zone: str, when: int
+) -> None:
     parsed = parse(schedule, zone)
     following = parsed.next_after(when)
     assert following is not None

@@ -1,4 +1,4 @@
-"""The restart policy as a table: whether, when, and what the successor remembers."""
+"""The restart policy as a table: whether and when a task restarts, and which counters its replacement inherits."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_max_attempts(restarts: int, again: bool) -> None:
     assert should_restart(ended(TaskState.FAILED, restarts=restarts), service(policy)) is again
 
 
-def test_an_eviction_is_no_attempt() -> None:
+def test_an_eviction_does_not_count_as_an_attempt() -> None:
     policy = RestartPolicy(max_attempts=1)
     assert should_restart(ended(TaskState.SHUTDOWN, restarts=7), service(policy))
     heir = after_eviction(ended(TaskState.SHUTDOWN, restarts=7, backoff=3))
@@ -109,7 +109,7 @@ def test_back_off(delay: float | None, cap: float | None, waits: list[float]) ->
     assert [crash_delay(policy, n) for n in range(1, len(waits) + 1)] == waits
 
 
-def test_success_is_no_crash() -> None:
+def test_a_successful_exit_is_not_a_crash() -> None:
     heir = after_end(ended(TaskState.COMPLETE, backoff=4), service(RestartPolicy()))
     assert (heir.delay, heir.backoff, heir.restarts) == (5.0, 0, 1)
 
@@ -118,7 +118,7 @@ def test_success_is_no_crash() -> None:
     ("ran", "backoff", "crashes"),
     [(1.0, 2, 3), (59.0, 0, 1), (60.0, 2, 1), (100.0, 5, 6), (160.0, 5, 1)],
 )
-def test_a_task_that_ran_well_ends_the_loop(ran: float, backoff: int, crashes: int) -> None:
+def test_a_task_that_ran_long_enough_resets_the_backoff(ran: float, backoff: int, crashes: int) -> None:
     task = ended(TaskState.FAILED, at=2000.0, since=2000.0 - ran, backoff=backoff)
     assert after_end(task, service(RestartPolicy())).backoff == crashes
 

@@ -86,19 +86,19 @@ def with_task(**changes: object) -> ServiceSpec:
         ),
     ],
 )
-def test_clean(spec: ServiceSpec, clean: bool) -> None:
+def test_which_spec_changes_keep_a_task_up_to_date(spec: ServiceSpec, clean: bool) -> None:
     state = state_of(Node(id="n", spec=NodeSpec(labels={"a": "1"})))
     service = Service(id="s", spec=spec, spec_version=2)
     assert Matcher(state.view, service).clean(task_of(BASE)) is clean
 
 
-def test_a_port_that_was_chosen_is_still_the_one_asked_for() -> None:
+def test_an_automatically_assigned_port_still_matches_the_spec() -> None:
     given = PortConfig(target_port=80, published_port=49999, publish_mode="host")
     task = task_of(BASE, endpoint=EndpointSpec(ports=(given,)))
     assert Matcher(state_of().view, Service(id="s", spec=BASE, spec_version=2)).clean(task)
 
 
-def test_the_clusters_log_driver_is_no_difference() -> None:
+def test_the_clusters_default_log_driver_is_not_a_change() -> None:
     task = replace(task_of(BASE), spec=replace(BASE.task, log_driver=Driver(name="journald")))
     assert Matcher(state_of().view, Service(id="s", spec=BASE, spec_version=2)).clean(task)
 
@@ -154,11 +154,11 @@ def collected(*objects: Object) -> list[str]:
         ((config("old", "conf", 1.0, stack="other"), NEW), []),
     ],
 )
-def test_old_versions(objects: tuple[Object, ...], gone: list[str]) -> None:
+def test_unused_old_versions_are_collected(objects: tuple[Object, ...], gone: list[str]) -> None:
     assert collected(*objects) == gone
 
 
-def test_an_old_version_is_asked_about_when_its_last_user_goes() -> None:
+def test_an_old_version_is_checked_when_its_last_user_is_removed() -> None:
     task = Task(id="t", service_id="s", slot=1, spec=using("old"))
     state = state_of(OLD, NEW, task)
     ended = replace(task, status=TaskStatus(state=TaskState.SHUTDOWN))
@@ -174,7 +174,9 @@ def test_an_old_version_is_asked_about_when_its_last_user_goes() -> None:
     ("skew", "since", "ended"),
     [(0.0, 110.0, 150.0), (3600.0, 160.0, 160.0), (-3600.0, 100.0, 100.0)],
 )
-def test_a_nodes_wrong_clock_moves_nothing_into_the_future(skew: float, since: float, ended: float) -> None:
+def test_a_nodes_wrong_clock_gives_no_timestamps_in_the_future(
+    skew: float, since: float, ended: float
+) -> None:
     status = TaskStatus(
         state=TaskState.FAILED,
         timestamp=150.0 + skew,

@@ -34,7 +34,7 @@ def cheap(monkeypatch):
 
 @asynccontextmanager
 async def page(directory):
-    """Returns a function that asks as a browser does: (status, JSON)."""
+    """Return a function that sends requests as a browser does, and returns (status, JSON)."""
     with CliManager(directory, objects=[Cluster(id="c")]):
         async with Client.local(directory / "pyswarm.sock") as client:
             for name, role in (("eve", "viewer"), ("ann", "operator=shop"), ("boss", "admin")):
@@ -70,7 +70,7 @@ async def enter(ask, name, password=PASSWORD):
     return await ask("POST", "/api/session", {"name": name, "password": password})
 
 
-async def test_people_sign_in_and_are_held_to_their_roles(tmp_path):
+async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
     async with page(tmp_path) as ask:
         assert (await ask("GET", "/api/session"))[0] == 401, "a guest"
         assert (await ask("GET", "/api/session", session="x" * 43))[0] == 401
@@ -98,7 +98,7 @@ async def test_people_sign_in_and_are_held_to_their_roles(tmp_path):
 
 
 async def seen(socket):
-    """The names of the services that the first message with any tells of."""
+    """Return the service names in the first message that contains any."""
     async with asyncio.timeout(10):
         while True:
             message = await socket.receive_json()
@@ -106,7 +106,7 @@ async def seen(socket):
                 return {name for name in ("blog_web", "shop_web") if name in text}
 
 
-async def test_the_page_follows_what_each_may_see_for_as_long_as_they_may(tmp_path):
+async def test_the_state_stream_follows_each_users_current_permissions(tmp_path):
     async with page(tmp_path) as ask:
         eve, ann, boss = [(await enter(ask, name))[1] for name in ("eve", "ann", "boss")]
         async with ask.state(eve) as hers, ask.state(ann) as anns, ask.state(boss) as other:
@@ -125,7 +125,7 @@ async def test_the_page_follows_what_each_may_see_for_as_long_as_they_may(tmp_pa
             assert await seen(again) == {"shop_web"}
 
 
-async def test_administrators_say_who_comes_in_and_everybody_has_a_password_of_their_own(tmp_path):
+async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path):
     async with page(tmp_path) as ask:
         boss, ann = [(await enter(ask, name))[1] for name in ("boss", "ann")]
         assert (await ask("GET", "/api/people", session=ann))[0] == 403
@@ -145,7 +145,7 @@ async def test_administrators_say_who_comes_in_and_everybody_has_a_password_of_t
         assert (await enter(ask, "ann", other))[0] == 200
 
 
-def test_the_role_that_the_page_offers():
+def test_the_web_ui_shows_a_users_highest_role():
     assert highest((Grant(), Grant(role="operator", stack="b"), Grant(role="operator", stack="a"))) == (
         "operator",
         ("a", "b"),
@@ -154,7 +154,7 @@ def test_the_role_that_the_page_offers():
     assert highest(()) == ("viewer", ())
 
 
-async def test_who_connects_and_says_nothing_is_hung_up_on():
+async def test_a_connection_that_sends_no_request_is_closed():
     async def hello(request):
         return web.Response(text="hello")
 

@@ -75,7 +75,7 @@ ROOT = Peer("admin", by="root")
 
 @pytest.fixture(autouse=True)
 def cheap(monkeypatch):
-    """A password costs a quarter of a second otherwise."""
+    """Make password hashing cheap; it normally takes a quarter of a second."""
     monkeypatch.setattr(passwords, "COST", 2)
 
 
@@ -157,7 +157,7 @@ def test_every_method_says_which_role_it_needs():
     assert set(NEEDS) == {method.name for method in CONTROL}
 
 
-def test_commands_to_nodes_are_for_administrators_unless_there_is_a_rule():
+def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
     classes = [cls for _, cls in inspect.getmembers(node_commands, inspect.isclass)]
     known = {cls.verb for cls in classes if "verb" in vars(cls) and isinstance(cls.verb, str)}
     assert set(command_permissions.RULES) <= known
@@ -166,7 +166,7 @@ def test_commands_to_nodes_are_for_administrators_unless_there_is_a_rule():
         with pytest.raises(PermissionDenied, match="requires the admin role"):
             command_permissions.judge(operator, None, NodeCommand(verb=verb))
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
-    makers |= {verb for verb in known if verb.startswith("docker.")}  # Docker's socket is root
+    makers |= {verb for verb in known if verb.startswith("docker.")}  # access to Docker's socket equals root
     assert not makers & set(command_permissions.RULES), (
         "who makes images is root on a node, or names them for others"
     )
@@ -184,14 +184,14 @@ async def test_each_role_calls_what_the_table_allows_and_nothing_else():
                 assert refused == (RANK[role] < RANK[NEEDS[method.name]]), (role, method.name, error)
 
 
-async def test_who_is_not_known_reaches_nothing():
+async def test_an_unknown_user_can_call_nothing():
     async with cluster() as c:
         for stranger in (Peer("user", "nobody", "c1"), Peer("user", session="replayed"), Peer("user")):
             for method in CONTROL:
                 assert isinstance(await asked(c.api, method, stranger), PermissionDenied), method.name
 
 
-async def test_an_operator_of_a_stack_has_that_stack_alone():
+async def test_an_operator_of_a_stack_has_access_only_to_that_stack():
     async with cluster(node("n1")) as c:
         ann = await c.person("ann", SHOP)
         theirs = await c.create(ROOT, service=service("blog"))
@@ -232,7 +232,7 @@ async def test_an_operator_of_a_stack_has_that_stack_alone():
         assert (await c.api.get(GetRequest(kind="service", ref=theirs.id), ROOT)).service == before[theirs.id]
 
 
-async def test_what_an_administrator_lends_may_be_used():
+async def test_an_object_that_an_administrator_shares_can_be_used():
     async with cluster() as c:
         ann = await c.person("ann", SHOP)
         labels = {"pyswarm.lent-to": "blog, shop"}
@@ -277,7 +277,7 @@ POWER = {
 
 
 @pytest.mark.parametrize("name", POWER)
-async def test_power_over_a_node_is_for_administrators(name):
+async def test_privileged_settings_need_an_administrator(name):
     async with cluster() as c:
         for peer in (await c.person("ann", SHOP), await c.person("bob", Grant(role="operator"))):
             with pytest.raises(PermissionDenied, match="needs more access to its node"):
@@ -287,7 +287,7 @@ async def test_power_over_a_node_is_for_administrators(name):
 
 
 @pytest.mark.parametrize("port", [22, 2377, 4789, 8443, 7777])
-async def test_an_operator_does_not_take_the_ports_of_the_nodes(port):
+async def test_an_operator_cannot_publish_the_nodes_own_ports(port):
     manager = replace(node("m1"), manager_status=ManagerStatus(addr="192.0.2.1:7777"))
     async with cluster(manager) as c:
         page = replace((await c.api.info(Empty(), ROOT)).cluster.spec, ui_addr="0.0.0.0:8443")
@@ -303,7 +303,7 @@ async def test_an_operator_does_not_take_the_ports_of_the_nodes(port):
         await c.create(bob, service=published(8080))
 
 
-def test_every_field_of_a_container_is_known_to_be_harmless_or_looked_at():
+def test_every_container_field_is_either_harmless_or_checked():
     fields = {field.name for field in dataclasses.fields(ContainerSpec)}
     assert fields >= privileges.HARMLESS
     plain = TaskSpec(container=ContainerSpec(image="web"))
@@ -323,7 +323,7 @@ def test_every_field_of_a_container_is_known_to_be_harmless_or_looked_at():
         ({"type": "nfs", "device": ":/x", "o": "addr=192.0.2.1"}, True),
     ],
 )
-async def test_a_volume_of_an_operator_mounts_nothing_of_its_node(options, power):
+async def test_an_operators_volume_cannot_mount_the_nodes_files(options, power):
     async with cluster() as c:
         ann = await c.person("ann", SHOP)
         volume = of("shop", "data", VolumeSpec, driver=Driver(name="local", options=options))
@@ -334,7 +334,7 @@ async def test_a_volume_of_an_operator_mounts_nothing_of_its_node(options, power
             await c.create(ann, volume=volume)
 
 
-async def test_a_backups_place_and_secret_are_an_administrators_to_give():
+async def test_only_an_administrator_can_set_a_backups_destination_and_secret():
     async def deploy(peer, to="/backups", every=0.0, data=b"RESTIC_PASSWORD=a"):
         volume = of("shop", "data", VolumeSpec, backup=BackupSpec(to=to, secret="key", every=every))
         key = of("shop", "key", SecretSpec, data=data)
@@ -353,7 +353,7 @@ async def test_a_backups_place_and_secret_are_an_administrators_to_give():
                 await deploy(ann, **change)
 
 
-async def test_a_volumes_command_is_no_way_into_a_privileged_container():
+async def test_a_volume_hook_cannot_be_used_to_enter_a_privileged_container():
     async with cluster() as c:
         ann = await c.person("ann", SHOP)
         mighty = service(privileged=True, mounts=(Mount(source="shop_data", target="/data"),))
@@ -363,7 +363,7 @@ async def test_a_volumes_command_is_no_way_into_a_privileged_container():
             await c.deploy(ann, "shop", mighty, volumes=(hooked,))
 
 
-async def test_the_machines_own_network_is_an_administrators_to_give():
+async def test_only_an_administrator_can_create_lan_networks():
     async with cluster() as c:
         ann = await c.person("ann", SHOP)
         lan = Driver(name="macvlan", options={"parent": "eth0"})
@@ -373,7 +373,7 @@ async def test_the_machines_own_network_is_an_administrators_to_give():
             await c.create(ann, network=of("shop", "lan", NetworkSpec, driver=lan, ipam=(pool,)))
 
 
-async def test_a_service_with_power_is_the_operators_to_scale_not_to_change():
+async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
     agent = {"mounts": (Mount(type="bind", source="/var/run/docker.sock", target="/d"),)}
     async with cluster(node("n1")) as c:
         ann = await c.person("ann", SHOP)
@@ -391,7 +391,7 @@ async def test_a_service_with_power_is_the_operators_to_scale_not_to_change():
         for verb in ("task.read", "task.write", "image.load", "node.doctor", "volume.send", "made.up"):
             with pytest.raises(PermissionDenied):
                 await anext(c.api.command(messages(NodeCommand(verb=verb, args='{"task": "t1"}')), ann))
-        # a plain one may not be rolled back to one with power
+        # an unprivileged service may not be rolled back to a privileged version
         plain = await c.update(ROOT, made, service())
         with pytest.raises(PermissionDenied):
             await c.update(ann, plain, rollback=True)
@@ -424,8 +424,8 @@ async def test_a_viewer_of_a_stack_sees_nothing_of_others():
             await c.api.remove(RemoveRequest(kind="service", ref="shop_web"), eve)
 
 
-async def test_of_a_nodes_volumes_people_are_told_of_theirs():
-    """Whatever lists them: `docker volume ls` and `docker system df` ask a node."""
+async def test_users_see_only_their_own_volumes_on_a_node():
+    """This applies to every listing: `docker volume ls` and `docker system df` query a node directly."""
     async with cluster(node("n1")) as c:
         eve, all_of_it = await c.person("eve", Grant(stack="shop")), Access(name="bob", grants=(Grant(),))
         for stack in ("shop", "blog"):
@@ -452,7 +452,7 @@ async def test_of_a_nodes_volumes_people_are_told_of_theirs():
         assert await told(lambda view: all_of_it) == [row["Name"] for row in rows]
 
 
-async def test_changed_rights_count_at_once_and_end_streams():
+async def test_changed_permissions_apply_immediately_and_close_streams():
     async with cluster() as c:
         ann = await c.person("ann", SHOP)
         async with aclosing(c.api.events(EventsRequest(snapshot=True), ann)) as events:
@@ -476,7 +476,7 @@ async def test_changed_rights_count_at_once_and_end_streams():
         assert (await c.api.info(Empty(), again)).user.name == "bob"
 
 
-async def test_events_say_who_asked():
+async def test_events_name_the_user():
     async with cluster() as c:
         async with aclosing(c.api.events(EventsRequest(), ROOT)) as events:
             coming = asyncio.ensure_future(anext(events))
@@ -491,7 +491,7 @@ async def test_events_say_who_asked():
             assert b"correct" not in wire.to_bytes(first)
 
 
-async def test_contexts_are_of_who_asks():
+async def test_a_context_is_issued_for_the_requesting_user():
     async with cluster() as c:
         ann, boss = await c.person("ann", SHOP), await c.person("boss", Grant(role="admin"))
 
@@ -513,7 +513,7 @@ async def test_contexts_are_of_who_asks():
             await issued(ROOT, "anm")
 
 
-async def test_sessions_end_with_the_password_and_cannot_be_used_again():
+async def test_a_password_change_ends_sessions_permanently():
     async with cluster() as c:
         await c.person("ann", SHOP, password="correct horse battery")
         sessions = [
@@ -539,7 +539,7 @@ async def test_sessions_end_with_the_password_and_cannot_be_used_again():
         assert b"battery" not in stored
 
 
-async def test_nothing_that_is_secret_is_shown_to_anybody():
+async def test_secret_data_is_shown_to_no_user():
     async with cluster() as c:
         await c.person("ann", SHOP, password="correct horse battery")
         await c.create(ROOT, secret=SecretSpec(name="key", data=b"content"))
@@ -552,7 +552,7 @@ async def test_nothing_that_is_secret_is_shown_to_anybody():
             assert not any(word in wire.to_bytes(answer) for word in (b"sealed", b"content")), answer
 
 
-async def test_passwords_cannot_be_tried_out(monkeypatch):
+async def test_password_guessing_is_rate_limited(monkeypatch):
     monkeypatch.setattr(
         users.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
     )
@@ -566,14 +566,14 @@ async def test_passwords_cannot_be_tried_out(monkeypatch):
         await c.sign_in("ann", "right", "192.0.2.2")
 
 
-def test_a_password_is_known_by_its_digest(monkeypatch):
+def test_a_password_is_verified_by_its_salted_hash(monkeypatch):
     monkeypatch.undo()
     stored = passwords.digest("correct horse battery")
     assert passwords.fits("correct horse battery", stored) and not passwords.fits("correct hors", stored)
     assert stored != passwords.digest("correct horse battery") and not passwords.fits("", b"")
 
 
-def test_waits_grow_and_pass():
+def test_sign_in_delays_grow_and_expire():
     attempts = LoginRateLimiter()
     for now in range(10):
         attempts.failed("ann", "2001:db8::1", float(now))

@@ -27,7 +27,7 @@ from tests.unit.test_people import ROOT, SHOP, cluster, of, service
 
 @pytest.fixture
 async def shop():
-    """A cluster, and the operator of one stack who sees all."""
+    """A cluster, and a user who operates one stack and can view all stacks."""
     async with cluster(node("n1")) as c:
         yield c, await c.person("ann", SHOP, Grant(role="viewer"))
 
@@ -45,7 +45,7 @@ def labelled(spec, key, value):
         ("syslog-tls-key", "/etc/key.pem", True),
     ],
 )
-def test_a_log_goes_to_servers_alone(option, value, power):
+def test_log_options_that_name_the_nodes_files_are_privileged(option, value, power):
     assert (
         bool(privileges.of_task(TaskSpec(log_driver=Driver(name="syslog", options={option: value})))) == power
     )
@@ -58,7 +58,7 @@ def test_a_log_goes_to_servers_alone(option, value, power):
         NodeCommand(verb="task.top", args=json.dumps({"task": "t1", "args": "-eo ppid=PID"})),
     ],
 )
-async def test_a_command_has_no_more_than_its_container(shop, message):
+async def test_exec_gets_no_more_privileges_than_its_container(shop, message):
     c, ann = shop
     web = await c.create(ann, service=service(mounts=(Mount(source="shop_{{.Task.Slot}}", target="/d"),)))
     await c.leader.put(replace(task("t1", "n1"), service_id=web.id, service_labels=web.spec.labels))
@@ -81,7 +81,7 @@ async def test_a_command_has_no_more_than_its_container(shop, message):
         {"service": replace(service(links=("blog_web:b",)), standalone="keep")},
     ],
 )
-async def test_nothing_is_hung_on_another_stack(shop, spec):
+async def test_an_operator_cannot_attach_anything_to_another_stack(shop, spec):
     c, ann = shop
     await c.create(ROOT, service=replace(service("blog"), standalone="keep"))
     with pytest.raises(PermissionDenied):
@@ -96,7 +96,7 @@ async def test_a_container_is_renamed_within_its_stack(shop):
         await c.update(ann, web, replace(web.spec, name="blog_db"))
 
 
-async def test_a_privileged_service_stays_where_and_how_it_is(shop):
+async def test_an_operator_cannot_move_or_reconfigure_a_privileged_service(shop):
     c, ann = shop
     web = await c.create(ROOT, service=service(privileged=True))
     for changed in (
@@ -111,7 +111,7 @@ async def test_a_privileged_service_stays_where_and_how_it_is(shop):
 
 
 @pytest.mark.parametrize("guess", [b"right", b"wrong"])
-async def test_a_guess_at_a_secret_gets_one_answer(shop, guess):
+async def test_a_guess_at_a_secrets_value_is_refused_whether_right_or_wrong(shop, guess):
     c, ann = shop
     key = await c.create(ROOT, secret=SecretSpec(name="shop_k", data=b"right"))
     with pytest.raises(PermissionDenied):
@@ -122,7 +122,7 @@ async def test_a_guess_at_a_secret_gets_one_answer(shop, guess):
         await c.deploy(ann, "shop", secrets=(of("shop", "k", SecretSpec, data=guess),), dry_run=True)
 
 
-async def test_no_registry_is_asked_with_another_stacks_login(shop, monkeypatch):
+async def test_another_stacks_registry_login_is_never_used(shop, monkeypatch):
     c, ann = shop
     blog, logins = service("blog", image="registry.example/a:1"), []
     await c.create(ROOT, service=replace(blog, task=replace(blog.task, registry_auth="blog's")))

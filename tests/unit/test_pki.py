@@ -43,7 +43,7 @@ def test_root_is_p256_for_twenty_years_and_may_sign() -> None:
     cert.verify_directly_issued_by(cert)
 
 
-def test_node_certificate_says_who_it_is_and_where() -> None:
+def test_a_node_certificate_has_the_nodes_identity_and_addresses() -> None:
     pair = pki.issue(ROOT, MANAGER, NOW)
     cert = certificate(pair)
     assert cert.not_valid_before_utc.timestamp() == NOW - DAY
@@ -63,12 +63,12 @@ def test_node_certificate_says_who_it_is_and_where() -> None:
     assert not cert.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
 
 
-def test_worker_certificate_has_no_name_of_a_manager_whatever_it_says() -> None:
+def test_a_worker_certificate_never_has_a_managers_names() -> None:
     subject = Subject("w1", "worker", "cluster1", ("10.0.0.2", "swarm-manager", "pyswarm-etcd"))
     assert names(certificate(pki.issue(ROOT, subject, NOW))) == (["swarm-worker", "w1"], [])
 
 
-def test_client_certificate_is_for_clients_alone() -> None:
+def test_a_client_certificate_is_valid_only_for_client_authentication() -> None:
     cert = certificate(pki.issue(ROOT, Subject("me", "client", "cluster1"), NOW))
     with pytest.raises(x509.ExtensionNotFound):
         cert.extensions.get_extension_for_class(x509.SubjectAlternativeName)
@@ -79,7 +79,7 @@ def test_client_certificate_is_for_clients_alone() -> None:
 @pytest.mark.parametrize(
     ("asked", "given"), [(1.0, 3600.0), (7200.0, 7200.0), (100 * 365 * DAY, 20 * 365 * DAY)]
 )
-def test_life_is_at_least_an_hour_and_at_most_the_cas(asked: float, given: float) -> None:
+def test_validity_is_at_least_an_hour_and_at_most_the_cas(asked: float, given: float) -> None:
     who = pki.identity(pki.issue(ROOT, MANAGER, NOW, asked).cert)
     assert who.not_after - NOW == given
 
@@ -94,13 +94,13 @@ def test_identity_reads_back_what_was_issued(role: pki.Role) -> None:
     assert pki.verify(pair.cert, ROOT.cert, NOW) == who
 
 
-def test_identity_of_a_stranger_is_refused() -> None:
+def test_a_certificate_without_a_swarm_identity_is_refused() -> None:
     with pytest.raises(PermissionDenied, match="'CN=swarm-ca' is not a swarm node's"):
         pki.identity(ROOT.cert)
     assert pki.peer_identity({}) is None
 
 
-def test_signer_decides_on_the_subject_whatever_was_asked_for() -> None:
+def test_the_signer_sets_the_subject_regardless_of_the_request() -> None:
     key = pki.new_key()
     request = pki.create_request(key, "root")
     cert = pki.sign(ROOT, request, Subject("w1", "worker", "c"), NOW)
@@ -134,7 +134,7 @@ def test_verify_refuses_other_roots_and_other_times() -> None:
             pki.verify(pair.cert, ROOT.cert, moment)
 
 
-def test_an_end_certificate_signs_nothing() -> None:
+def test_a_leaf_certificate_cannot_sign() -> None:
     manager = pki.issue(ROOT, MANAGER, NOW)
     forged = pki.issue(manager, Subject("m2", "manager", "cluster1"), NOW)
     with pytest.raises(PermissionDenied, match="not signed"):
@@ -177,7 +177,7 @@ def test_revocation_list_holds_the_serials() -> None:
 
 
 @pytest.mark.parametrize(("chance", "part"), [(0.0, 0.5), (0.5, 0.65), (1.0, 0.8)])
-def test_renewal_lies_between_half_and_four_fifths(chance: float, part: float) -> None:
+def test_renewal_is_due_between_half_and_four_fifths_of_the_lifetime(chance: float, part: float) -> None:
     who = pki.identity(pki.issue(ROOT, MANAGER, NOW).cert)
     assert pki.renewal_time(who, chance) == pytest.approx(NOW - DAY + part * 91 * DAY)
 
@@ -188,8 +188,8 @@ def test_a_new_certificate_is_not_due_for_renewal(life: float) -> None:
     assert pki.renewal_time(who, 0.0) >= NOW
 
 
-def test_a_clock_that_had_the_wrong_time_zone_leaves_certificates_that_are_good() -> None:
-    """The machine took its local time for UTC when the cluster was made, and its clock was set then."""
+def test_certificates_stay_valid_after_a_time_zone_error_is_corrected() -> None:
+    """The machine treated its local time as UTC when the cluster was created, and its clock was corrected later."""
     root = pki.create_root(NOW)
     made = pki.issue(root, MANAGER, NOW).cert
     then = NOW - 14 * 3600

@@ -77,7 +77,7 @@ def world() -> View:
         ("task", "task2", "task2"),
     ],
 )
-def test_found_by_id_name_and_beginning(kind: Kind, ref: str, id: str) -> None:
+def test_objects_are_found_by_id_name_and_id_prefix(kind: Kind, ref: str, id: str) -> None:
     assert query.find(world(), kind, ref).id == id
 
 
@@ -90,7 +90,7 @@ def test_found_by_id_name_and_beginning(kind: Kind, ref: str, id: str) -> None:
         ("service", "", Invalid),
     ],
 )
-def test_not_found_or_not_one(kind: Kind, ref: str, error: type[Exception]) -> None:
+def test_a_missing_or_ambiguous_reference_is_an_error(kind: Kind, ref: str, error: type[Exception]) -> None:
     with pytest.raises(error):
         query.find(world(), kind, ref)
 
@@ -145,9 +145,7 @@ def test_filters(kind: Kind, filters: list[tuple[str, str]], found: list[str]) -
         ("cluster", ("id", "x")),
     ],
 )
-def test_a_filter_that_does_not_exist_is_refused_even_where_there_is_nothing(
-    kind: Kind, item: tuple[str, str]
-) -> None:
+def test_an_unknown_filter_is_refused_even_on_an_empty_list(kind: Kind, item: tuple[str, str]) -> None:
     with pytest.raises(Invalid):
         ids(kind, item)
 
@@ -162,7 +160,7 @@ def test_in_use() -> None:
         query.kind_named("pod")
 
 
-def test_a_long_list_comes_in_parts_that_put_together_are_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_pages_of_a_long_list_add_up_to_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(query, "PAGE", 3)
     tasks = [Task(id=f"t{n:02}", service_name="web", slot=n // 2) for n in range(10)]
     state = State(SeededIds())

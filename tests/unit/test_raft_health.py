@@ -51,7 +51,7 @@ def worker(id: str, status: ManagerStatus | None = None) -> Node:
 
 
 def goes(nodes: list[Node], members: list[MemberState], *, late: tuple[str, ...] = ()) -> str:
-    """The name of the member that is to go, "" for none."""
+    """Return the name of the member that is removed next, or "" for none."""
     step = next_step(nodes, members, late=late)
     return (step.member.name or step.member.id) if isinstance(step, Remove) else ""
 
@@ -59,19 +59,19 @@ def goes(nodes: list[Node], members: list[MemberState], *, late: tuple[str, ...]
 # ---------------------------------------------------------------------------------------- who goes
 
 
-def test_members_of_removed_and_demoted_nodes_go() -> None:
+def test_members_of_removed_and_demoted_nodes_are_removed() -> None:
     members = [member("a"), member("b"), member("c")]
     assert goes([manager("a"), worker("b"), manager("c")], members) == "b"
     assert goes([manager("a"), manager("b")], members) == "c"
     assert next_step([manager("a"), manager("b"), manager("c"), worker("d")], members) is None
 
 
-def test_the_dead_go_before_the_living() -> None:
+def test_dead_members_are_removed_before_live_ones() -> None:
     members = [member("a"), member("b"), member("c"), member("d", reachable=False)]
     assert goes([manager("a"), manager("c"), worker("b")], members) == "d"
 
 
-def test_nobody_goes_where_the_others_would_have_no_quorum() -> None:
+def test_no_member_is_removed_if_that_would_break_the_quorum() -> None:
     members = [member("a"), member("b"), member("c", reachable=False)]
     nodes = [manager("a"), worker("b"), manager("c")]
     assert next_step(nodes, members) is None
@@ -80,20 +80,21 @@ def test_nobody_goes_where_the_others_would_have_no_quorum() -> None:
     assert goes([manager("a"), worker("b")], members[:2]) == "b"
 
 
-def test_nothing_changes_while_nothing_is_known_and_the_last_voter_stays() -> None:
+def test_nothing_changes_without_node_records_and_the_last_voter_stays() -> None:
     members = [member("a"), member("b")]
     assert next_step([], members) is None
     assert next_step([worker("w")], members) is None
     assert next_step([manager("elsewhere")], [member("a")]) is None
 
 
-def test_learners_of_nodes_that_are_no_managers_go() -> None:
+def test_learners_whose_nodes_are_not_managers_are_removed() -> None:
     assert goes([manager("a")], [member("a"), member("b", learner=True)]) == "b"
     assert goes([manager("a"), worker("b")], [member("a"), member("b", learner=True)]) == "b"
 
 
-def test_a_learner_that_does_not_come_up_goes_after_its_time() -> None:
-    """Also one that has no name: its manager was killed between asking for its place and starting etcd."""
+def test_a_learner_that_does_not_start_is_removed_after_a_timeout() -> None:
+    """This includes a learner without a name, whose manager was killed after it was added but before it started
+    etcd."""
     nodes = [manager("a"), manager("b")]
     for learner in (member("b", learner=True, reachable=False), unnamed("x", "https://b:2380")):
         members = [member("a"), learner]
@@ -106,7 +107,7 @@ def test_a_learner_that_does_not_come_up_goes_after_its_time() -> None:
 # ---------------------------------------------------------------------------------------- who comes
 
 
-def test_a_manager_that_asks_gets_room_as_a_learner_and_becomes_a_voter() -> None:
+def test_a_joining_manager_is_added_as_a_learner_and_then_promoted() -> None:
     nodes = [manager("a"), manager("b")]
     assert next_step(nodes, [member("a")], [joiner("b")]) == Add(joiner("b"))
     assert next_step([manager("a"), worker("b")], [member("a")], [joiner("b")]) is None
@@ -121,7 +122,7 @@ def test_one_learner_at_a_time() -> None:
     assert next_step(nodes, members, [joiner("b"), joiner("c")]) is None
 
 
-def test_the_place_of_a_joiner() -> None:
+def test_a_joining_manager_is_matched_to_its_member() -> None:
     started, waiting = member("b", "7", learner=True), unnamed("8", "https://b:2380")
     assert place(joiner("b"), [member("a"), waiting]) == waiting
     assert place(joiner("b", "7"), [member("a"), started]) == started
@@ -174,8 +175,8 @@ def _apply(step: Add | Promote | Remove, members: list[MemberState], number: int
     held=st.lists(st.sampled_from(["voter", "learner", "lost", "none"]), min_size=5, max_size=5),
     seed=st.integers(0, 1000),
 )
-def test_any_group_becomes_the_one_that_is_wanted(roles: list[str], held: list[str], seed: int) -> None:
-    """From wherever it was left, whoever is killed meanwhile, without a moment in which the quorum is lost."""
+def test_any_membership_converges_to_the_desired_one(roles: list[str], held: list[str], seed: int) -> None:
+    """This holds from any starting state, whichever managers are killed meanwhile, and the quorum is never lost."""
     chance = random.Random(seed)
     nodes = [manager("a")] + [
         manager(f"n{i}") if role == "manager" else worker(f"n{i}") for i, role in enumerate(roles)
@@ -196,7 +197,8 @@ def test_any_group_becomes_the_one_that_is_wanted(roles: list[str], held: list[s
             assert not isinstance(step, Remove) or step.member.learner or keeps_quorum(members, step.member)
             members = _apply(step, members, number)
         starting = [j for j in asking if (mine := place(j, members)) and not mine.name]
-        if starting and chance.random() < 0.7:  # else it was killed before it started, and asks again
+        # otherwise it was killed before it started, and asks to join again
+        if starting and chance.random() < 0.7:
             mine = place(starting[0], members)
             assert mine is not None
             data[starting[0].node_id] = mine.id
@@ -213,7 +215,7 @@ def test_any_group_becomes_the_one_that_is_wanted(roles: list[str], held: list[s
 # ---------------------------------------------------------------------------------------- the records
 
 
-def test_health_is_written_where_it_differs() -> None:
+def test_manager_status_is_written_only_where_it_changed() -> None:
     known = ManagerStatus(addr="10.0.0.1:2377", leader=True, raft_id="id-a", reachability="reachable")
     nodes = [manager("a", known), manager("b", ManagerStatus(addr="10.0.0.2:2377")), worker("w")]
     members = [member("a"), member("b", reachable=False)]
@@ -239,7 +241,7 @@ def test_a_learner_is_no_manager_yet() -> None:
     assert with_health([manager("a")], [member("a", learner=True)]) == []
 
 
-def test_a_manager_whose_member_is_gone_is_none_until_it_has_another() -> None:
+def test_a_manager_without_a_member_is_unreachable_until_it_rejoins() -> None:
     was = manager("a", ManagerStatus(raft_id="id-a", reachability="reachable", addr="10.0.0.1:2377"))
     changed = with_health([was], [member("b")])
     assert changed[0].manager_status == ManagerStatus(addr="10.0.0.1:2377", reachability="unreachable")

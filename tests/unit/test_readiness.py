@@ -31,13 +31,15 @@ PUBLISHED = EndpointSpec(
     ],
     ids=["published", "exposed", "no TCP", "not on a network", "made by hand", "a job"],
 )
-def test_what_a_task_is_expected_to_open(task: Task, exposed: list[str], ports: set[int] | None) -> None:
+def test_the_ports_that_a_task_is_expected_to_open(
+    task: Task, exposed: list[str], ports: set[int] | None
+) -> None:
     readiness = opening.readiness(task, exposed)
     assert (set(readiness.ports) if readiness else None) == ports
 
 
 @pytest.mark.parametrize(("family", "address"), [(socket.AF_INET, "0.0.0.0"), (socket.AF_INET6, "::")])
-async def test_a_task_is_open_once_it_listens(family: socket.AddressFamily, address: str) -> None:
+async def test_a_task_is_ready_once_it_listens(family: socket.AddressFamily, address: str) -> None:
     with socket.socket(family) as server:
         server.bind((address, 0))
         readiness = ReadinessProbe(frozenset({server.getsockname()[1]}), 30)
@@ -48,7 +50,7 @@ async def test_a_task_is_open_once_it_listens(family: socket.AddressFamily, addr
         await waiting
 
 
-async def test_the_wait_is_bounded_and_for_others_to_reach() -> None:
+async def test_the_wait_is_bounded_and_ignores_loopback_listeners() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         ports = {server.getsockname()[1]}
         assert not opening.listens(os.getpid(), ports), "nobody outside reaches its loopback"

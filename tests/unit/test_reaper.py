@@ -14,7 +14,7 @@ from tests.unit.rounds import Rounds
 
 
 @pytest.mark.parametrize(("standalone", "left"), [("remove", 0), ("keep", 1)])
-def test_it_is_there_for_a_moment_after_its_end(standalone: Literal["keep", "remove"], left: int) -> None:
+def test_the_container_stays_briefly_after_it_exits(standalone: Literal["keep", "remove"], left: int) -> None:
     cluster = Rounds(TaskReaper())
     service = Service(id="s1", spec=ServiceSpec(name="once", standalone=standalone))
     task = Task(id="t1", service_id="s1", slot=1, status=TaskStatus(state=TaskState.RUNNING))

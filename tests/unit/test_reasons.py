@@ -110,7 +110,7 @@ def test_the_start_time_lasts_as_long_as_the_code() -> None:
     assert with_error(status, reason(Code.NO_SUITABLE_NODE), 3.0).reason.since == 3.0
 
 
-def test_sentences_of_released_versions_are_understood() -> None:
+def test_status_messages_of_released_versions_are_parsed() -> None:
     message = (
         "update paused due to no progress for 600 s: waiting for a place: no suitable node (3 nodes: 2 insufficient "
         "memory, 1 drained) (stop-first: the volume data serves one task at a time)"

@@ -18,12 +18,12 @@ from tests.fixtures.record_state import summary
 RECORDED = sorted((Path(__file__).parent.parent / "fixtures").glob("state-*.backup"))
 
 
-def test_there_is_recorded_state() -> None:
+def test_recorded_state_exists() -> None:
     assert RECORDED
 
 
 @pytest.mark.parametrize("path", RECORDED, ids=lambda path: path.stem)
-def test_all_of_it_is_read(path: Path) -> None:
+def test_all_recorded_state_is_read(path: Path) -> None:
     objects = backup.load(path).objects
     assert summary(objects) == json.loads(path.with_suffix(".json").read_text())
     refuse_newer(objects)
@@ -40,5 +40,5 @@ def test_a_newer_schema_is_refused() -> None:
         backup.unpack(packed)
 
 
-def test_state_that_names_no_schema_is_of_the_first() -> None:
+def test_state_without_a_schema_version_has_version_one() -> None:
     assert Cluster(id="c").schema_version == 1, "absent in stored state: this default must never change"

@@ -34,7 +34,7 @@ def described(**fields: Any) -> SessionRequest:
     return replace(GOOD, description=replace(GOOD.description, **fields))
 
 
-def test_what_nodes_say() -> None:
+def test_valid_descriptions_are_accepted() -> None:
     check(GOOD)
     check(SessionRequest(description=NodeDescription()))
 
@@ -60,7 +60,7 @@ BAD: list[tuple[SessionRequest, str]] = [
 
 
 @pytest.mark.parametrize(("request_", "words"), BAD)
-async def test_what_is_refused_leaves_no_trace(request_: SessionRequest, words: str) -> None:
+async def test_a_refused_registration_stores_nothing(request_: SessionRequest, words: str) -> None:
     async with leading(objects=[node("n1")]) as leader:
         before = await leader.node("n1")
         with pytest.raises(Invalid, match=words):
@@ -70,7 +70,7 @@ async def test_what_is_refused_leaves_no_trace(request_: SessionRequest, words: 
             leader.dispatcher._session("", peer("n1"))  # pyright: ignore[reportPrivateUsage]
 
 
-def test_what_an_agent_reports_of_a_task_is_bounded() -> None:
+def test_the_size_of_a_task_status_report_is_bounded() -> None:
     status = TaskStatus(message="m", err="e", timestamp=1.0)
     assert believed(status) is status
     cut = believed(replace(status, err="e" * 10_000_000))

@@ -30,7 +30,8 @@ BLOBS = {"manifests": MANIFEST, "blobs": CONFIG, "token": json.dumps({"token": "
 
 
 class Host(BaseHTTPRequestHandler):
-    """Wants one of `accepted` where there are any (and says so by `offers`), then sends on to `elsewhere`."""
+    """A test server. If `accepted` is set, it requires one of those logins and sends the challenge `offers`. It then
+    redirects to `elsewhere`."""
 
     accepted: tuple[str, ...] = ()
     offers: tuple[str, ...] = ()
@@ -65,7 +66,7 @@ class Host(BaseHTTPRequestHandler):
 
 @contextmanager
 def served(**says: Any) -> Generator[type[Host]]:
-    """A host of its own; its `address` is there to be asked."""
+    """Start a server, which can be reached at its `address`."""
     kind = type("Handler", (Host,), {**says, "secrets": []})
     server = ThreadingHTTPServer(("127.0.0.1", 0), kind)
     thread = threading.Thread(target=server.serve_forever, args=(0.01,))
@@ -106,14 +107,14 @@ def test_the_storage_behind_a_registry_sees_no_login(hosts: ExitStack, kind: str
     assert set(tokens.secrets) == ({BASIC} if kind == "Bearer" else set())
 
 
-def test_a_login_is_checked_with_the_registry_alone(hosts: ExitStack) -> None:
+def test_a_login_is_checked_only_with_the_registry(hosts: ExitStack) -> None:
     storage = hosts.enter_context(served())
     registry: Any = hosts.enter_context(served(accepted=(BASIC,), offers=("Basic",), elsewhere=url(storage)))
     check(registry.address, "alice", "wonderland")
     assert (registry.secrets, storage.secrets) == ([BASIC], [])
 
 
-def test_whoever_a_registry_sends_on_to_cannot_ask_for_the_login(hosts: ExitStack) -> None:
+def test_a_redirect_target_cannot_ask_for_the_login(hosts: ExitStack) -> None:
     thief = hosts.enter_context(served(accepted=(BASIC,), offers=("Basic",)))
     registry: Any = hosts.enter_context(served(elsewhere=url(thief)))
     with pytest.raises(PermissionDenied, match="refused access"):
@@ -121,7 +122,7 @@ def test_whoever_a_registry_sends_on_to_cannot_ask_for_the_login(hosts: ExitStac
     assert thief.secrets == []
 
 
-def test_a_token_service_sends_no_login_on(hosts: ExitStack) -> None:
+def test_a_redirect_from_the_token_service_does_not_get_the_login(hosts: ExitStack) -> None:
     thief = hosts.enter_context(served())
     tokens = hosts.enter_context(served(elsewhere=url(thief)))
     offer = f'Bearer realm="{url(tokens)}/token"'
@@ -130,8 +131,8 @@ def test_a_token_service_sends_no_login_on(hosts: ExitStack) -> None:
     assert (tokens.secrets, thief.secrets) == ([BASIC], [])
 
 
-def test_a_proxys_login_is_for_the_proxy(hosts: ExitStack, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The registry is reached through it, the storage is not."""
+def test_a_proxys_login_is_sent_only_to_the_proxy(hosts: ExitStack, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The registry is reached through the proxy, but its storage is reached directly."""
     storage = hosts.enter_context(served())
     proxy: Any = hosts.enter_context(served(elsewhere=url(storage)))
     monkeypatch.setenv("http_proxy", f"http://me:secret@{proxy.address}")
@@ -144,7 +145,7 @@ def test_a_proxys_login_is_for_the_proxy(hosts: ExitStack, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize("offers", [("Negotiate", "Basic"), ('Negotiate, Digest realm="a, b", Basic',)])
-def test_the_first_challenge_that_can_be_answered_is(hosts: ExitStack, offers: tuple[str, ...]) -> None:
+def test_the_first_supported_challenge_is_answered(hosts: ExitStack, offers: tuple[str, ...]) -> None:
     registry: Any = hosts.enter_context(served(accepted=(BASIC,), offers=offers))
     Registry(registry.address, ALICE).check_login()
 

@@ -1,4 +1,5 @@
-"""What a release offered to programs and scripts works in every later one (tests/surface.py records it)."""
+"""Everything that a release offered to programs and scripts works in every later release. tests/surface.py records
+it."""
 
 from __future__ import annotations
 
@@ -42,11 +43,12 @@ def resolved(path):
 
 
 def takes(now, before):
-    """Whether each call that was right is so still."""
+    """Return whether every call that was valid for the old signature is still valid."""
     if now is None or before is None:
         return True
     names = {each.strip("*!") for each in now}
-    known = {each.strip("!") for each in before if not each.startswith("*")}  # as a Protocol has them
+    # a Protocol's implicit parameters are ignored
+    known = {each.strip("!") for each in before if not each.startswith("*")}
     rest = any(each.startswith("*") for each in now)
     return (rest or known <= names) and not any(
         each.endswith("!") and each.strip("!") not in known for each in now
@@ -64,7 +66,7 @@ def test_functions_and_classes(release):
     assert broken == []
 
 
-def test_what_would_be_missed():
+def test_the_check_detects_incompatible_signatures():
     assert takes(["a!", "b"], ["a!"])
     assert not takes(["a!", "b!"], ["a!"])
     assert not takes(["a!"], ["a!", "b"])

@@ -61,7 +61,7 @@ async def engine_of(directory) -> AsyncGenerator[Engine]:
             os.close(revision.descriptor)
 
 
-async def test_it_asks_again_when_something_has_changed(tmp_path):
+async def test_the_cache_is_refreshed_after_a_change(tmp_path):
     async with engine_of(tmp_path) as engine:
         assert [await engine.tasks(), await engine.tasks(), engine.calls] == [["t1"], ["t1"], 1]
         with pytest.raises(NotFound):
@@ -71,13 +71,13 @@ async def test_it_asks_again_when_something_has_changed(tmp_path):
         assert (await engine.client.get(Task, "t2")).id == "t2"
 
 
-async def test_it_always_asks_where_another_manager_may_lead(tmp_path):
+async def test_the_cache_is_bypassed_if_another_manager_may_lead(tmp_path):
     async with engine_of(tmp_path) as engine:
         await engine.leader.put(Node(id="m2", spec=NodeSpec(role="manager")))
         assert [await engine.tasks(), await engine.tasks(), engine.calls] == [["t1"], ["t1"], 2]
 
 
-async def test_a_manager_that_leads_no_more_is_asked(tmp_path):
+async def test_the_cache_is_bypassed_after_leadership_is_lost(tmp_path):
     async with engine_of(tmp_path) as engine:
         await engine.tasks()
         engine.leader.task.cancel()
@@ -86,7 +86,7 @@ async def test_a_manager_that_leads_no_more_is_asked(tmp_path):
             await engine.tasks()
 
 
-async def test_nothing_holds_from_a_write_s_beginning_until_its_outcome_is_known(tmp_path, monkeypatch):
+async def test_the_cache_is_disabled_while_a_write_is_in_flight(tmp_path, monkeypatch):
     async with engine_of(tmp_path) as engine:
         store, during = engine.leader.store, []
         commit, listing = store.commit, store.list
@@ -109,7 +109,7 @@ async def test_nothing_holds_from_a_write_s_beginning_until_its_outcome_is_known
         assert during == [0, 0]
 
 
-async def test_nobody_gets_what_was_answered_to_another(tmp_path):
+async def test_cached_responses_are_not_shared_between_users(tmp_path):
     async with engine_of(tmp_path) as engine:
         cluster = await engine.leader.controller.read(lambda view: view.cluster)
         assert isinstance(cluster, Cluster)
@@ -125,7 +125,7 @@ async def test_nobody_gets_what_was_answered_to_another(tmp_path):
             await eve.tasks()
 
 
-async def test_long_lists_are_not_kept(tmp_path, monkeypatch):
+async def test_long_lists_are_not_cached(tmp_path, monkeypatch):
     monkeypatch.setattr(response_cache, "KEPT", 2)
     async with engine_of(tmp_path) as engine:
         await engine.leader.put(task("t2", "m1"), task("t3", "m1"))

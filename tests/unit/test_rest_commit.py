@@ -1,4 +1,4 @@
-"""A container's configuration as lines of a Dockerfile."""
+"""Converting a container's configuration to Dockerfile instructions."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from engine_api.containers.commit import instructions
 from pyswarm.errors import Invalid
 
 
-def test_only_what_differs_from_the_image_is_said() -> None:
+def test_only_settings_that_differ_from_the_image_become_instructions() -> None:
     image = {"Cmd": ["sh"], "Env": ["PATH=/bin"], "Labels": {"a": "b"}, "WorkingDir": "/x"}
     assert instructions(image, image) == []
     config = {

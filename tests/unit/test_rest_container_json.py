@@ -93,7 +93,7 @@ def _summary(container: Container) -> dict[str, Any]:
     )
 
 
-def test_a_task_is_called_and_labelled_as_swarm_does_it() -> None:
+def test_a_task_is_named_and_labelled_as_in_swarm() -> None:
     shown = _summary(Container(task=TASK))
     assert shown["Names"] == [f"/shop_web.2.{TASK.id}"]
     assert shown["Labels"] == {
@@ -132,21 +132,21 @@ def test_a_task_is_called_and_labelled_as_swarm_does_it() -> None:
         ),
     ],
 )
-def test_states_are_docker_s(task: Task | None, state: str, text: str) -> None:
+def test_states_match_dockers(task: Task | None, state: str, text: str) -> None:
     once = replace(TASK.spec, restart=RestartPolicy(condition="none"))
     service = Service(id="s1", spec=ServiceSpec(name="web", standalone="keep", task=once))
     shown = _summary(Container(task=task, service=service))
     assert (shown["State"], shown["Status"]) == (state, text)
 
 
-def test_what_is_started_again_is_restarting_until_then() -> None:
+def test_a_container_that_will_be_restarted_is_shown_as_restarting() -> None:
     service = Service(id="s1", spec=ServiceSpec(name="web", standalone="keep", task=TASK.spec))
     assert _summary(Container(task=_ended(3), service=service))["State"] == "restarting"
     stopped = replace(service, spec=replace(service.spec, stopped=True))
     assert _summary(Container(task=_ended(3), service=stopped))["State"] == "exited"
 
 
-def test_a_container_made_by_hand_is_one_however_often_it_was_started() -> None:
+def test_a_standalone_container_is_listed_once_however_often_it_was_started() -> None:
     service = Service(id="s1", spec=ServiceSpec(name="web", standalone="keep", task=TASK.spec))
     former = replace(_ended(1), id="a" * 25, meta=Meta(created_at=NOW - 900))
     assert [(each.id, each.name, each.running) for each in containers([service], [former, TASK])] == [
@@ -156,7 +156,7 @@ def test_a_container_made_by_hand_is_one_however_often_it_was_started() -> None:
     assert [each.id for each in containers([usual], [former, TASK])] == [TASK.id, former.id]
 
 
-def test_inspect_lays_what_was_asked_for_over_the_image() -> None:
+def test_inspect_merges_the_request_over_the_images_config() -> None:
     shown = view.inspect(Container(task=TASK), {"net1": NET}, IMAGE)
     assert shown["Config"]["Env"] == ["B=3", "A"], "a bare name takes the image's variable away"
     assert (shown["Path"], shown["Args"]) == ("/entry", ["serve"])
@@ -177,17 +177,17 @@ def test_inspect_lays_what_was_asked_for_over_the_image() -> None:
         ("no port left", 128),
     ],
 )
-def test_what_cannot_start_ends_with_docker_s_code(reason: str, code: int) -> None:
+def test_a_container_that_cannot_start_gets_dockers_exit_code(reason: str, code: int) -> None:
     assert view.exit_code(TaskStatus(state=TaskState.FAILED, err=reason)) == code
 
 
-def test_the_processors_time_fits_into_64_bits() -> None:
+def test_system_cpu_usage_fits_into_64_bits() -> None:
     use = ContainerStats(task_id="t", timestamp=1_800_000_000.0)
     shown = view.stats(Container(task=TASK), use, None, 11)
     assert 0 <= shown["cpu_stats"]["system_cpu_usage"] < 1 << 64
 
 
-def test_clients_can_make_a_share_of_the_processors_of_two_looks() -> None:
+def test_clients_can_compute_a_cpu_percentage_from_two_samples() -> None:
     before = ContainerStats(task_id="t", timestamp=10.0, cpu_nanos=1_000_000_000)
     use = ContainerStats(task_id="t", timestamp=12.0, cpu_nanos=2_000_000_000)
     shown = view.stats(Container(task=TASK), use, before, 4)
@@ -239,7 +239,7 @@ def _spec(**host: Any) -> ServiceSpec:
     return host_config.service_spec("c", body, "n1", {})
 
 
-def test_what_docker_run_asks_for() -> None:
+def test_a_docker_run_request_becomes_a_spec() -> None:
     spec = _spec(
         config={
             "Cmd": ["sleep", "5"],
@@ -331,7 +331,7 @@ def test_mistakes_name_the_field(host: dict[str, Any], message: str) -> None:
         _spec(**host)
 
 
-def test_inspect_tells_back_what_was_asked_for() -> None:
+def test_inspect_returns_the_requested_settings() -> None:
     asked: dict[str, Any] = {
         "Binds": ["/etc/x:/etc/x:ro", "data:/data"],
         "CapAdd": ["NET_ADMIN"],

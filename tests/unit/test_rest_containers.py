@@ -75,8 +75,8 @@ async def test_a_container_that_has_left_its_last_network_is_connected_again(tmp
         assert "private (none) mode" in refused["message"]
 
 
-async def test_an_image_that_is_not_there_is_told_in_docker_s_words(tmp_path: Path) -> None:
-    """Its client pulls at this answer, and asks again."""
+async def test_a_missing_image_is_reported_in_dockers_wording(tmp_path: Path) -> None:
+    """Docker's client pulls the image when it gets this response, and then retries."""
     async with rest_over(tmp_path, *world(0.0)) as rest:
         _answers(rest, image_inspect=NotFound("no"))
         refused = await rest("POST", "/containers/create", WEB, 404)
@@ -86,7 +86,7 @@ async def test_an_image_that_is_not_there_is_told_in_docker_s_words(tmp_path: Pa
         assert "nowhere not found" in (await rest("POST", "/containers/create", wrong, 400))["message"]
 
 
-async def test_an_image_of_another_platform_is_pulled_anew(tmp_path: Path) -> None:
+async def test_an_image_of_another_platform_must_be_pulled_again(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         _answers(rest, image_inspect={**IMAGE, "Os": "linux", "Architecture": "amd64"})
         for platform in ("linux/amd64", "linux/x86_64", "amd64", "linux"):
@@ -95,7 +95,7 @@ async def test_an_image_of_another_platform_is_pulled_anew(tmp_path: Path) -> No
         assert "its platform (linux/amd64) does not match" in refused["message"]
 
 
-async def test_what_belongs_to_a_service_is_left_to_it(tmp_path: Path) -> None:
+async def test_a_services_containers_cannot_be_changed_directly(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         task = (await rest("GET", "/containers/json"))[0]
         refused = await rest("POST", f"/containers/{task['Id']}/rename?name=x", status=409)
@@ -162,7 +162,7 @@ async def test_images_are_found_by_name(tmp_path: Path) -> None:
         assert gone["message"] == "No such image: team/web:2"
 
 
-async def test_a_pull_that_fails_at_once_is_an_error_and_a_later_one_a_line(tmp_path: Path) -> None:
+async def test_an_early_pull_failure_is_an_http_error_and_a_later_one_a_stream_line(tmp_path: Path) -> None:
     async with rest_over(tmp_path) as rest:
         _answers(
             rest, image_pull=NotFound("no such repository"), image_push=NotFound("log in: `pyswarm login x`")
@@ -185,7 +185,7 @@ async def test_a_pull_that_fails_at_once_is_an_error_and_a_later_one_a_line(tmp_
         ),
     ],
 )
-async def test_what_cannot_be_pulled_is_not_found_in_docker_s_words(
+async def test_an_image_that_cannot_be_pulled_is_not_found_in_dockers_wording(
     tmp_path: Path, error: Exception, words: str
 ) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
@@ -193,7 +193,7 @@ async def test_what_cannot_be_pulled_is_not_found_in_docker_s_words(
         assert words in (await rest("POST", "/images/create?fromImage=web&tag=1", status=404))["message"]
 
 
-async def test_a_container_names_its_image_by_the_digest_that_was_said(tmp_path: Path) -> None:
+async def test_a_container_shows_its_image_with_the_requested_digest(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         _answers(rest, image_inspect=IMAGE)
         pinned = f"web@sha256:{'a' * 64}"
@@ -201,7 +201,7 @@ async def test_a_container_names_its_image_by_the_digest_that_was_said(tmp_path:
         assert (await rest("GET", "/containers/c1/json"))["Config"]["Image"] == pinned
 
 
-async def test_who_is_attached_hears_the_rest_under_the_next_leader(
+async def test_an_attached_client_keeps_receiving_output_after_a_leader_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def cut(self: PlayedControl, messages: Any, peer: Any) -> AsyncIterator[ExecOutputMessage]:
@@ -221,7 +221,7 @@ async def test_who_is_attached_hears_the_rest_under_the_next_leader(
     assert heard == framed("stdout", b"one\ntw") + framed("stdout", b"o\n") + framed("stdout", b"three\n")
 
 
-async def test_a_list_of_containers_is_the_same_in_parts(
+async def test_a_paginated_container_list_equals_the_whole_list(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
@@ -246,9 +246,7 @@ async def test_a_list_of_containers_is_the_same_in_parts(
         assert await names("limit=1") == ["/c5"]
 
 
-async def test_an_image_is_asked_for_once_for_each_person(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_an_image_lookup_is_cached_per_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ask = AsyncMock(return_value=IMAGE)
     monkeypatch.setattr("pyswarm.remote.node_client.ask", ask)
     task = Task(id="t" * 25, status=TaskStatus(state=TaskState.RUNNING, container_id="t", image_id="abc"))

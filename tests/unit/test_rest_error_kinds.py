@@ -1,4 +1,4 @@
-"""An error's kind survives the way from a node or manager, so the Engine API can answer in Docker's wording."""
+"""An error's kind is preserved from the node or manager, so the Engine API can respond in Docker's wording."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ def test_an_update_says_what_has_changed() -> None:
     assert (message["time"], message["timeNano"]) == (12, 12_500_000_000)
 
 
-def test_a_node_is_no_event_before_it_changes() -> None:
+def test_a_node_causes_an_event_only_when_it_changes() -> None:
     node = next(each for each in WORLD if isinstance(each, Node))
     assert told(node, watched(node)) == []
     down = replace(node, status=replace(node.status, state=NodeState.DOWN))
@@ -50,7 +50,7 @@ def test_a_node_is_no_event_before_it_changes() -> None:
     assert message["Actor"]["Attributes"]["state.new"] == "down"
 
 
-def test_stages_of_a_task_are_those_of_a_container() -> None:
+def test_task_states_become_container_events() -> None:
     new = replace(TASK, status=TaskStatus())
     created, running = at(TaskState.STARTING), at(TaskState.RUNNING, started_at=1.0)
     ended = at(TaskState.FAILED, started_at=1.0, exit_code=3)
@@ -89,7 +89,7 @@ def test_an_agent_gets_only_the_container_events_of_its_node(node: str, seen: bo
     assert bool(Memory(node).messages(event)) == seen
 
 
-def test_a_container_that_goes_with_its_service_dies_first() -> None:
+def test_a_container_removed_with_its_service_gets_die_before_destroy() -> None:
     running = at(TaskState.RUNNING, started_at=1.0)
     found = [each for each in told(running, watched(running), "remove") if each["Type"] == "container"]
     assert [each["Action"] for each in found] == ["kill", "die", "destroy"]
@@ -105,7 +105,7 @@ def test_filters() -> None:
         checked([("color", "red")])
 
 
-async def test_events_come_as_they_happen_and_end_in_time(tmp_path: Path) -> None:
+async def test_events_are_streamed_live_and_end_at_until(tmp_path: Path) -> None:
     body = {"Name": "new", "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}
     async with rest_over(tmp_path, *WORLD) as rest, asyncio.timeout(60):
         async with rest.http.get("/events", params={"filters": '{"type":["service"]}'}) as response:
@@ -118,7 +118,7 @@ async def test_events_come_as_they_happen_and_end_in_time(tmp_path: Path) -> Non
             assert json.loads(await response.content.readline())["Actor"]["Attributes"]["name"] == "new"
 
 
-def test_networks_and_volumes_are_used_from_start_to_end() -> None:
+def test_network_and_volume_events_follow_a_containers_start_and_exit() -> None:
     network = next(each for each in WORLD if isinstance(each, Network))
     created, running = at(TaskState.STARTING), at(TaskState.RUNNING, started_at=1.0)
     ended = at(TaskState.FAILED, started_at=1.0, exit_code=3)
@@ -140,7 +140,7 @@ def test_networks_and_volumes_are_used_from_start_to_end() -> None:
     ]
 
 
-async def test_what_clients_did_is_told_to_those_who_ask_later(tmp_path: Path) -> None:
+async def test_client_actions_appear_in_past_events(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *WORLD) as rest, asyncio.timeout(60):
         rest.manager.played.answers["image.inspect"] = {"Id": "sha256:" + "ab" * 32}
         rest.manager.played.answers["image.tag"] = {}

@@ -1,4 +1,4 @@
-"""What Prometheus reads: read back with its own parser."""
+"""The Prometheus metrics, parsed with Prometheus's own parser."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ def samples(text: str) -> Samples:
 
 
 def value(found: Samples, metric: str, **labels: str) -> float:
-    """The only sample of that name with at least these labels."""
+    """Return the value of the only sample that has this name and at least these labels."""
     (hit,) = [v for (n, given), v in found.items() if n == metric and labels.items() <= dict(given).items()]
     return hit
 
 
-def test_the_cluster_its_services_and_containers_are_there() -> None:
+def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
     objects = world(1_000_000.0)
     tasks = [each for each in objects if isinstance(each, Task)]
     use = ContainerStats(
@@ -69,7 +69,7 @@ def test_the_cluster_its_services_and_containers_are_there() -> None:
     labels = {"name": name, "container_label_com_docker_swarm_service_name": "web"}
     assert value(found, "container_cpu_usage_seconds_total", **labels) == 2.5
     assert value(found, "container_memory_working_set_bytes", **labels) == 4096
-    # What dashboards for cAdvisor and dockerd ask for, by their labels.
+    # The labels that dashboards for cAdvisor and dockerd select by.
     container = f"/docker/{tasks[0].status.container_id or tasks[0].id}"
     assert value(found, "container_memory_usage_bytes", id=container) == 5000
     assert value(found, "container_memory_rss", id=container) == 4000
@@ -87,7 +87,7 @@ def test_the_cluster_its_services_and_containers_are_there() -> None:
     assert len([1 for name, _ in found if name == "container_processes"]) == 1, "of tasks that exist alone"
 
 
-async def test_prometheus_finds_metrics_and_nothing_else(tmp_path: Path) -> None:
+async def test_the_metrics_port_serves_only_metrics(tmp_path: Path) -> None:
     config = NodeConfig(node_id=NODE1, cluster_id="c" * 25, run_dir=str(tmp_path))
     with CliManager(tmp_path, objects=world(0.0)):
         async with Client.local(config.socket) as client:

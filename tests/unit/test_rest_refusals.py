@@ -1,7 +1,7 @@
 """Every route reports errors as dockerd does: missing objects, wrong types and conflicts.
 
-The requests are made from the routes themselves, so a new one is held to the same. Statuses are those that dockerd 28.5
-answers, but for its 500s to mistakes of the client.
+The requests are generated from the route table, so new routes are covered automatically. The expected statuses are
+those of dockerd 28.5, except where it returns 500 for a client's mistake.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from tests.unit.rest_client import Rest, rest_over
 RUNNING = "01" + "t" * 23
 """A container of the service `web`."""
 ELSEWHERE = ("/session", "/grpc", "/metrics", "/distribution", "/images/{name:.+}/push")
-"""Served by other protocols, or asked of a registry."""
+"""Routes that use other protocols or contact a registry."""
 BESIDE: Mapping[str, tuple[str, object]] = {
     "/containers/{id}/rename": ("name=x", None),
     "/containers/{id}/resize": ("h=1&w=1", None),
@@ -32,7 +32,7 @@ BESIDE: Mapping[str, tuple[str, object]] = {
     "/networks/{id}/disconnect": ("", {"Container": "c1"}),
     **{f"/{noun}/{{id}}/update": ("version=1", {}) for noun in ("nodes", "services", "secrets", "configs")},
 }
-"""What a request needs to be right but for the object that it names: query and body."""
+"""The query and body that make a request valid, apart from the object that it names."""
 BODIES = (
     *("/auth", "/networks/create", "/volumes/create", "/containers/create", "/services/create"),
     *(
@@ -55,7 +55,7 @@ BODIES = (
     ),
     "/configs/settings/update?version=1",
 )
-"""Where an object is read."""
+"""The routes that read a JSON object from the body."""
 LISTS = (
     "containers/json",
     "images/json",
@@ -132,7 +132,7 @@ def _missing() -> Iterator[tuple[str, str, object, int]]:
 
 
 async def _wrong(rest: Rest, method: str, path: str, body: object, status: int) -> str:
-    """What is not as it should be; "" for nothing."""
+    """Describe what is wrong with the response, or return "" if it is correct."""
     async with rest.http.request(method, path, json=body) as response:
         text = await response.text()
         good = response.status == status

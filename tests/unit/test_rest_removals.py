@@ -28,7 +28,7 @@ async def test_an_image_stays_when_another_platforms_is_removed(tmp_path):
             await rest("DELETE", f"/images/web?force=1&platforms={platform}", status=status)
 
 
-def test_a_login_as_docker_py_has_it_from_a_helper():
+def test_a_login_in_docker_pys_credential_helper_format_is_accepted():
     found = decode_header(
         base64.urlsafe_b64encode(b'{"Username":"u","Password":"p","IdentityToken":null}').decode()
     )

@@ -1,4 +1,4 @@
-"""docs/reference/docker-compatibility.md lists what is served of the Engine API."""
+"""docs/reference/docker-compatibility.md lists the Engine API routes that are served."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PAGE = Path(__file__).parents[2] / "docs/reference/docker-compatibility.md"
 
 
 def listed(routes: Iterable[Route]) -> str:
-    """A paragraph for each noun: its paths below `/noun`, each with its methods."""
+    """Return a paragraph for each first path segment, with the paths below it and their methods."""
     nouns: dict[str, dict[str, set[str]]] = {}
     for route in routes:
         _, noun, *rest = re.sub(r":[^}]*}", "}", route.path).split("/")
@@ -31,5 +31,5 @@ def test_the_documentation_lists_every_route() -> None:
     assert listed(ROUTES) in PAGE.read_text(), f"write into {PAGE.name}:\n{listed(ROUTES)}"
 
 
-def test_no_route_is_there_twice() -> None:
+def test_no_route_is_defined_twice() -> None:
     assert len({(route.method, route.path) for route in ROUTES}) == len(ROUTES)

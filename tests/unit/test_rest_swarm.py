@@ -37,7 +37,7 @@ from tests.unit.rest_client import rest_over
 WEB: dict[str, Any] = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}
 
 
-async def test_a_service_from_birth_to_removal(tmp_path: Path) -> None:
+async def test_a_service_from_creation_to_removal(tmp_path: Path) -> None:
     async with rest_over(tmp_path) as rest:
         made = await rest("POST", "/v1.50/services/create", WEB, 201)
         shown = await rest("GET", f"/services/{made['ID']}")
@@ -102,7 +102,7 @@ async def test_a_body_that_is_no_json_is_refused(tmp_path: Path) -> None:
                 assert response.status == 400
 
 
-async def test_payloads_are_kept_and_secrets_stay_so(tmp_path: Path) -> None:
+async def test_config_data_is_returned_and_secret_data_is_not(tmp_path: Path) -> None:
     data = base64.b64encode(b"hunter2").decode()
     async with rest_over(tmp_path) as rest:
         for noun in ("secrets", "configs"):
@@ -116,7 +116,7 @@ async def test_payloads_are_kept_and_secrets_stay_so(tmp_path: Path) -> None:
             assert await rest("GET", f"/{noun}") == []
 
 
-async def test_networks_that_every_node_has_are_found(tmp_path: Path) -> None:
+async def test_predefined_networks_are_listed(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         assert [each["Name"] for each in await rest("GET", "/networks")] == ["front", "host", "none"]
         assert [each["Name"] for each in await rest("GET", "/networks", driver=["overlay"])] == ["front"]
@@ -140,7 +140,7 @@ async def test_the_default_network_is_a_bridge_to_dockers_clients(tmp_path: Path
         assert [each["Name"] for each in await rest("GET", "/networks", driver=["overlay"])] == ["front"]
 
 
-async def test_tasks_of_the_present_spec_alone(tmp_path: Path) -> None:
+async def test_the_up_to_date_filter_selects_tasks_of_the_current_spec(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         everything = await rest("GET", "/tasks", service=["web"])
         assert everything[0]["NetworksAttachments"][0]["Network"]["Spec"]["Name"] == "front"
@@ -185,7 +185,7 @@ async def test_the_settings_of_the_swarm(tmp_path: Path) -> None:
         await rest("POST", place, spec, 409)
 
 
-def test_a_line_of_a_log_has_what_docker_takes_off_it() -> None:
+def test_a_log_line_has_the_prefix_that_dockers_client_parses() -> None:
     message = LogMessage(task_id="t", service_id="s", node_id="n", nanos=1_000_000_000, data=b"hello\n")
     ids = b"com.docker.swarm.node.id=n,com.docker.swarm.service.id=s,com.docker.swarm.task.id=t"
     assert (
@@ -196,7 +196,7 @@ def test_a_line_of_a_log_has_what_docker_takes_off_it() -> None:
     assert framed("stderr", b"hello\n") == b"\x02\0\0\0\0\0\0\x06hello\n"
 
 
-async def test_a_node_that_was_made_for_it_leaves_and_begins_again(tmp_path: Path) -> None:
+async def test_a_docker_swarm_test_node_can_leave_and_init_again(tmp_path: Path) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         refused = await rest("POST", "/swarm/leave?force=1", status=501)
         assert "pyswarm leave" in refused["message"]
@@ -234,7 +234,7 @@ async def test_a_login_is_checked_by_its_token(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("source", "user"), [("", "second"), ("spec", "second"), ("previous-spec", "first")])
-async def test_an_update_without_a_login_takes_the_one_that_is_named(
+async def test_an_update_without_a_login_takes_it_from_the_named_spec(
     tmp_path: Path, source: str, user: str
 ) -> None:
     def spec(login: str) -> ServiceSpec:
@@ -249,7 +249,7 @@ async def test_an_update_without_a_login_takes_the_one_that_is_named(
         assert rest.manager.objects(lambda view: view.get(Service, web.id)).spec.task.registry_auth == user
 
 
-async def test_a_new_swarm_has_nothing_of_the_former_one_unless_it_is_forced(tmp_path: Path) -> None:
+async def test_a_new_swarm_keeps_nothing_of_the_previous_one_unless_it_is_forced(tmp_path: Path) -> None:
     node = Node(id="n" * 25, spec=NodeSpec(role="manager", labels={"a": "b"}, availability="drain"))
     async with rest_over(tmp_path, Cluster(id="c" * 25), node, live=True, docker_swarm=True) as rest:
         await rest("POST", "/swarm/init", {"ForceNewCluster": True}, 200)
@@ -265,7 +265,7 @@ async def test_a_new_swarm_has_nothing_of_the_former_one_unless_it_is_forced(tmp
         assert (await rest("GET", "/swarm"))["Spec"]["EncryptionConfig"]["AutoLockManagers"]
 
 
-async def test_a_list_that_comes_in_parts_is_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_chunked_list_is_complete(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with rest_over(tmp_path, *world(0.0)) as rest:
         whole = await rest("GET", "/tasks")
         monkeypatch.setattr("manager.control.query.PAGE", 3)
@@ -274,7 +274,7 @@ async def test_a_list_that_comes_in_parts_is_whole(tmp_path: Path, monkeypatch: 
             assert response.headers["Transfer-Encoding"] == "chunked", "and is not put together first"
 
 
-async def test_who_signs_is_told_as_docker_does(tmp_path: Path) -> None:
+async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -> None:
     root = pki.create_root(time.time()).cert
     objects = (Cluster(id="c" * 25, root_ca=RootCA(cert=root.decode())), Node(id="n" * 25))
     async with rest_over(tmp_path, *objects) as rest:
@@ -285,7 +285,7 @@ async def test_who_signs_is_told_as_docker_does(tmp_path: Path) -> None:
         assert base64.b64decode(told["CertIssuerPublicKey"])
 
 
-async def test_the_manager_counts_tasks_or_else_its_client(
+async def test_task_counts_come_from_the_manager_or_are_computed_for_an_older_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("manager.control.query.PAGE", 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from engine_api.routes.registry import PULL, PUSH, Layers
 
 
-def test_a_layer_on_its_way() -> None:
+def test_progress_of_a_layer_transfer() -> None:
     layers = Layers(PULL)
     said = (
         "Getting image source signatures",
@@ -27,7 +27,7 @@ def test_a_layer_on_its_way() -> None:
     assert layers.rest() == []
 
 
-def test_a_buildah_that_tells_no_bytes() -> None:
+def test_progress_from_a_buildah_that_reports_no_byte_counts() -> None:
     layers = Layers(PUSH)
     first = layers.line("Copying blob sha256:d9b802f8962f0a1b")
     assert first == {"status": "Preparing", "progressDetail": {}, "id": "d9b802f8962f"}

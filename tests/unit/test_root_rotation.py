@@ -57,7 +57,7 @@ def new_root(cluster: Cluster) -> str:
 
 
 def node(id: str, root: str, trust: str = "", state: NodeState = NodeState.READY) -> Node:
-    """One whose certificate `root` has signed."""
+    """Return a node whose certificate is signed by `root`."""
     said = NodeDescription(hostname=id, root_ca=trust or root, certificate_issuer=pki.key_id(root))
     return Node(id=id, spec=NodeSpec(name=id), description=said, status=NodeStatus(state=state))
 
@@ -65,7 +65,7 @@ def node(id: str, root: str, trust: str = "", state: NodeState = NodeState.READY
 # ------------------------------------------------------------------------------------------ what signs
 
 
-def test_the_new_root_signs_with_the_old_ones_word_and_both_are_trusted(
+def test_the_new_root_is_cross_signed_and_both_roots_are_trusted(
     authority: Authority, cluster: Cluster, rotating: Cluster
 ) -> None:
     assert rotating.root_ca.cert == cluster.root_ca.cert
@@ -115,7 +115,7 @@ def test_real_tls_accepts_the_new_certificate_under_either_root(
     thread.join()
 
 
-def test_a_root_that_was_brought_is_checked(authority: Authority, cluster: Cluster) -> None:
+def test_a_user_supplied_root_is_validated(authority: Authority, cluster: Cluster) -> None:
     own = pki.create_root(NOW, "our own")
     cert, key = own.cert.decode(), own.key.decode()
     taken = authority.begin_rotation(cluster, RotateCARequest(cert=cert, key=key, cert_expiry=7200.0))
@@ -132,7 +132,7 @@ def test_a_root_that_was_brought_is_checked(authority: Authority, cluster: Clust
             authority.begin_rotation(cluster, request)
 
 
-def test_the_present_root_ends_a_rotation_and_begins_none(
+def test_rotating_to_the_current_root_cancels_a_rotation_and_starts_none(
     authority: Authority, cluster: Cluster, rotating: Cluster
 ) -> None:
     present = authority.root(cluster)
@@ -142,14 +142,14 @@ def test_the_present_root_ends_a_rotation_and_begins_none(
     assert authority.begin_rotation(rotating, back).root_ca == cluster.root_ca
 
 
-def test_a_rotation_that_goes_on_takes_another_target(authority: Authority, rotating: Cluster) -> None:
+def test_a_rotation_in_progress_can_be_given_a_new_target(authority: Authority, rotating: Cluster) -> None:
     again = authority.begin_rotation(rotating, RotateCARequest())
     assert new_root(again) != new_root(rotating)
     cert = authority.sign(again, pki.create_request(pki.new_key()).decode(), Node(id="n1")).encode()
     pki.verify(cert, again.root_ca.cert, NOW)
 
 
-def test_a_root_for_leaves_alone_cannot_vouch_for_another(authority: Authority) -> None:
+def test_a_root_with_path_length_zero_cannot_cross_sign(authority: Authority) -> None:
     pair = pki.create_root(NOW)
     crossed = pki.cross_sign(pki.create_root(NOW).cert, pair, NOW)  # has a path length of 0
     with pytest.raises(Invalid, match="path length"):
@@ -160,7 +160,7 @@ def test_a_root_for_leaves_alone_cannot_vouch_for_another(authority: Authority) 
 
 
 def planned(objects: Sequence[Object]) -> dict[str, Object]:
-    """What the reconciler writes when a leader starts with these objects."""
+    """Return what the reconciler writes when a leader starts with these objects."""
     state = State(SeededIds(1))
     state.load(objects, 1)
     room = RootRotation()
@@ -169,8 +169,8 @@ def planned(objects: Sequence[Object]) -> dict[str, Object]:
 
 
 def carried_through(objects: Sequence[Object]) -> list[dict[str, Object]]:
-    """The plans of one leader after the other, each from the stored state alone, until none has anything to say;
-    nodes that are up do what they are told in between."""
+    """Run one new leader after another, each from only the stored state, until no plan has changes. Between leaders,
+    the nodes that are up renew their certificates as requested."""
     stored = {obj.id: obj for obj in objects}
     plans: list[dict[str, Object]] = []
     while plan := planned(list(stored.values())):
@@ -187,7 +187,7 @@ def carried_through(objects: Sequence[Object]) -> list[dict[str, Object]]:
     return plans
 
 
-def test_nodes_renew_in_batches_and_then_the_old_root_goes(cluster: Cluster, rotating: Cluster) -> None:
+def test_nodes_renew_in_batches_and_then_the_old_root_is_dropped(cluster: Cluster, rotating: Cluster) -> None:
     count = 2 * BATCH + 5
     objects: list[Object] = [rotating, *(node(f"n{i:03}", cluster.root_ca.cert) for i in range(count))]
     plans = carried_through(objects)
@@ -213,7 +213,7 @@ def test_a_node_that_is_down_keeps_the_old_root_in_force(cluster: Cluster, rotat
     down = node("gone", old, state=NodeState.DOWN)
     assert planned([rotating, done, down]) == {}
     assert list(planned([rotating, done])) == ["c1"]
-    half = node("half", new, old)  # has its certificate, but has not been told of the root yet
+    half = node("half", new, old)  # has its new certificate, but does not trust the new root yet
     assert planned([rotating, done, half]) == {}
 
 
@@ -228,8 +228,10 @@ def test_the_old_root_stays_until_the_managers_stores_trust_the_new_one(
     assert list(planned([rotating, ahead])) == ["c1"]
 
 
-def test_without_a_rotation_strays_are_called_back(cluster: Cluster, rotating: Cluster) -> None:
-    """A rotation that was ended: nodes that had followed it have certificates of a root that is not to come."""
+def test_after_a_cancelled_rotation_nodes_return_to_the_current_root(
+    cluster: Cluster, rotating: Cluster
+) -> None:
+    """Nodes that had already followed the rotation hold certificates from a root that will never be used."""
     stray, home = node("a", new_root(rotating), trust_of(rotating.root_ca)), node("b", cluster.root_ca.cert)
     plan = planned([cluster, stray, home])
     assert list(plan) == ["a"]

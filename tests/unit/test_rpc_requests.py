@@ -16,7 +16,7 @@ from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, chann
 
 
 class Handler:
-    """Answers once, and waits for the last request."""
+    """Responds once, and then waits for the last request."""
 
     def __getattr__(self, name: str) -> Any:
         return self.exec
@@ -31,7 +31,7 @@ class Handler:
 
 
 class Requests:
-    """One request, then none for a long time."""
+    """Yields one request, and then blocks for a long time."""
 
     def __init__(self) -> None:
         self.over = asyncio.Event()
@@ -60,7 +60,8 @@ async def served() -> AsyncGenerator[tuple[grpc.aio.Server, Stub]]:
 
 @pytest.mark.parametrize("lost", [True, False])
 async def test_requests_end_with_their_call(lost: bool) -> None:
-    """Whoever makes them would go on for nobody: when the connection is lost, too."""
+    """Otherwise the generator of the requests would keep running without a reader. The same applies when the connection
+    is lost."""
     requests = Requests()
     async with served() as (server, stub):
         async with aclosing(stub.duplex("Control.Exec", requests())) as answers:
@@ -73,8 +74,8 @@ async def test_requests_end_with_their_call(lost: bool) -> None:
             await requests.over.wait()
 
 
-async def test_what_follows_the_last_request_is_done_though_the_call_is_over() -> None:
-    """As when a node has told how a command ended, and takes down what was set up for it."""
+async def test_cleanup_after_the_last_request_runs_although_the_call_has_ended() -> None:
+    """For example, a node reports a command's result and then removes what it had set up for the command."""
     over, done = asyncio.Event(), asyncio.Event()
 
     async def requests() -> AsyncGenerator[ExecInputMessage]:

@@ -59,7 +59,7 @@ SERVICES = tuple(dict.fromkeys(m.service for m in METHODS))
 
 
 class Recorder:
-    """A handler of every method, which notes who called and answers with what is empty."""
+    """A handler for every method that records the caller and returns an empty response."""
 
     def __init__(self) -> None:
         self.calls: list[tuple[str, Peer]] = []
@@ -131,7 +131,7 @@ async def rig(tmp_path: Any) -> AsyncGenerator[Rig]:
 
 
 async def outcome(stub: Stub, method: Method) -> object:
-    """What a call answers, or the class of its error."""
+    """Return a call's response, or the class of its error."""
     name = f"{method.service}.{method.name}"
     request = wire.from_bytes(method.request, b"")
 
@@ -150,7 +150,7 @@ async def outcome(stub: Stub, method: Method) -> object:
 
 
 @pytest.mark.parametrize("role", ["worker", "manager", "admin", "user"])
-async def test_every_method_lets_in_the_roles_of_its_row_and_no_other(rig: Rig, role: Role) -> None:
+async def test_every_method_admits_only_the_roles_in_its_table_row(rig: Rig, role: Role) -> None:
     stub, opened = rig.stub(role)
     for method in METHODS:
         rig.recorder.calls.clear()
@@ -166,7 +166,7 @@ async def test_every_method_lets_in_the_roles_of_its_row_and_no_other(rig: Rig, 
     await opened.close(None)
 
 
-async def test_who_is_refused_while_sending_hears_why(rig: Rig) -> None:
+async def test_a_client_that_is_refused_while_sending_gets_the_error(rig: Rig) -> None:
     rig.recorder.error = Conflict("no room for it")
     stub, opened = rig.stub("admin")
 
@@ -191,7 +191,7 @@ async def test_without_a_certificate_only_joining_is_open(rig: Rig) -> None:
 
 
 @pytest.mark.parametrize("certificate", ["none", "expired", "foreign"])
-async def test_a_certificate_that_is_not_good_reaches_nothing(rig: Rig, certificate: str) -> None:
+async def test_an_invalid_certificate_can_call_nothing(rig: Rig, certificate: str) -> None:
     stub, opened = rig.stub(certificate)
     for method in METHODS[:2]:
         with pytest.raises(Unavailable):
@@ -204,7 +204,7 @@ async def test_a_certificate_that_is_not_good_reaches_nothing(rig: Rig, certific
 
 @pytest.mark.parametrize("certificate", ["expired", "foreign", "worker"])
 async def test_a_certificate_on_the_join_listener_gives_no_role(rig: Rig, certificate: str) -> None:
-    """It does not ask for one, so what a client offers was never checked."""
+    """That listener does not request a client certificate, so it never verifies one that a client offers."""
     stub, opened = rig.stub(certificate, rig.join)
     with pytest.raises(PermissionDenied):
         await stub.unary("Control.Info", Empty())
@@ -216,7 +216,7 @@ async def test_a_certificate_on_the_join_listener_gives_no_role(rig: Rig, certif
 METHODS_BY_NAME = {f"{m.service}.{m.name}": m for m in METHODS}
 
 
-async def test_the_local_socket_is_an_administrators(rig: Rig) -> None:
+async def test_the_local_socket_has_the_admin_role(rig: Rig) -> None:
     opened = channel(rig.local)
     stub = Stub(opened)
     for method in METHODS:
@@ -234,8 +234,8 @@ async def test_the_local_socket_is_an_administrators(rig: Rig) -> None:
         Peer("manager", "m2", "c1"),
     ],
 )
-async def test_a_manager_hands_on_who_asks(rig: Rig, origin: Peer) -> None:
-    """By calls and by streams; and its own processes do, over the socket that nobody else reaches."""
+async def test_a_manager_forwards_the_callers_identity(rig: Rig, origin: Peer) -> None:
+    """This holds for calls and streams, and for the manager's own processes on their private socket."""
     _, opened = rig.stub("manager")
     stub = Stub(opened, forwards=True)
     await stub.unary("Control.Info", Empty(), origin=origin)
@@ -250,8 +250,8 @@ async def test_a_manager_hands_on_who_asks(rig: Rig, origin: Peer) -> None:
     await opened.close(None)
 
 
-async def test_people_on_the_local_socket_are_who_the_kernel_says(rig: Rig, tmp_path: Path) -> None:
-    """Whatever they say of themselves."""
+async def test_users_on_the_local_socket_are_identified_by_the_kernel(rig: Rig, tmp_path: Path) -> None:
+    """The identity that they claim in metadata is ignored."""
     local = LocalSocket(tmp_path / "people", tmp_path / "sock", "no such group")
     await local.start()
     opened = channel(f"unix:{tmp_path}/people")
@@ -261,15 +261,15 @@ async def test_people_on_the_local_socket_are_who_the_kernel_says(rig: Rig, tmp_
     await local.stop()
 
 
-async def test_a_user_cannot_speak_for_another(rig: Rig) -> None:
+async def test_a_user_cannot_impersonate_another(rig: Rig) -> None:
     stub, opened = rig.stub("user")
     await stub.speaking_for(Peer("admin", by="root")).unary("Control.Info", Empty())
     assert rig.recorder.calls[-1][1].role == "user"
     await opened.close(None)
 
 
-async def test_a_worker_cannot_speak_for_another_node(rig: Rig) -> None:
-    """Metadata by which managers hand calls on mean nothing from anybody else."""
+async def test_a_worker_cannot_impersonate_another_node(rig: Rig) -> None:
+    """The metadata with which managers forward calls is ignored when any other caller sends it."""
     pair = CERTIFICATES["worker"]
     opened = channel(f"ipv4:127.0.0.1:{rig.mutual}", tls=TLS(ROOT.cert, pair.cert, pair.key))
     method = METHODS_BY_NAME["Dispatcher.Heartbeat"]
@@ -297,7 +297,7 @@ async def test_a_worker_cannot_speak_for_another_node(rig: Rig) -> None:
         (RuntimeError("a bug"), PyswarmError),
     ],
 )
-async def test_the_class_and_text_of_an_error_travel(
+async def test_the_class_and_text_of_an_error_reach_the_caller(
     rig: Rig, raised: Exception, arrives: type[PyswarmError], caplog: pytest.LogCaptureFixture
 ) -> None:
     rig.recorder.error = raised
@@ -314,7 +314,7 @@ async def test_the_class_and_text_of_an_error_travel(
 
 
 @pytest.mark.parametrize("text", ["x" * 100_000, "line\n" * 20_000, "\u6f22" * 30_000])
-async def test_a_long_error_arrives_cut_not_lost(rig: Rig, text: str) -> None:
+async def test_a_long_error_is_truncated_and_not_lost(rig: Rig, text: str) -> None:
     rig.recorder.error = Invalid(text)
     stub, opened = rig.stub("admin")
     with pytest.raises(Invalid) as found:
@@ -324,15 +324,15 @@ async def test_a_long_error_arrives_cut_not_lost(rig: Rig, text: str) -> None:
     await opened.close(None)
 
 
-async def test_a_manager_that_is_not_there_is_unavailable(rig: Rig) -> None:
+async def test_an_unreachable_manager_is_unavailable(rig: Rig) -> None:
     opened = channel("unix:/nonexistent/socket")
     with pytest.raises(Unavailable):
         await Stub(opened, 5.0).unary("Control.Info", Empty())
     await opened.close(None)
 
 
-async def test_a_malformed_request_is_the_callers_mistake(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
-    """Told as such, not logged, and not even read where the caller may not ask at all."""
+async def test_a_malformed_request_is_a_client_error(rig: Rig, caplog: pytest.LogCaptureFixture) -> None:
+    """It is reported to the caller and not logged. It is not even parsed if the caller may not call the method."""
     codes: list[grpc.StatusCode] = []
     for certificate, name in (
         ("admin", "Control.Get"),
@@ -363,7 +363,7 @@ async def test_a_server_of_another_root_is_untrusted(rig: Rig) -> None:
     await opened.close(None)
 
 
-async def test_a_reader_that_goes_away_ends_the_handlers_stream(rig: Rig) -> None:
+async def test_a_reader_that_disconnects_ends_the_handlers_stream(rig: Rig) -> None:
     ended = asyncio.Event()
 
     async def events(request: object, peer: Peer) -> AsyncIterator[Any]:
@@ -399,7 +399,7 @@ async def test_a_reader_that_goes_away_ends_the_handlers_stream(rig: Rig) -> Non
         ("Nonsense", PyswarmError),
     ],
 )
-def test_an_error_is_made_by_its_name_whatever_the_name(name: str, cls: type[PyswarmError]) -> None:
+def test_any_error_name_gives_an_error_instance(name: str, cls: type[PyswarmError]) -> None:
     error = errors.named(name, "text")
     assert type(error) is cls
     assert str(error) == "text"
@@ -415,8 +415,8 @@ def test_names_in_snake_case() -> None:
 
 
 @pytest.mark.parametrize("streamed", [False, True])
-async def test_who_waits_on_a_channel_that_is_closed_is_told_and_not_cancelled(streamed: bool) -> None:
-    """gRPC cancels the waiting task, which then ends without a word: once a node never took its new role for it."""
+async def test_a_caller_on_a_closed_channel_gets_an_error_instead_of_being_cancelled(streamed: bool) -> None:
+    """gRPC cancels the waiting task, which then ends silently. This once kept a node from taking its new role."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         server.setblocking(False)
         stub = Stub(channel(f"ipv4:127.0.0.1:{server.getsockname()[1]}"), 60.0)
@@ -429,7 +429,7 @@ async def test_who_waits_on_a_channel_that_is_closed_is_told_and_not_cancelled(s
 
         waiting, cancelled = asyncio.create_task(call()), asyncio.create_task(call())
         connection, _ = await asyncio.get_running_loop().sock_accept(server)
-        with connection:  # which says nothing
+        with connection:  # the server never responds
             cancelled.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await cancelled
@@ -438,7 +438,7 @@ async def test_who_waits_on_a_channel_that_is_closed_is_told_and_not_cancelled(s
                 await waiting
 
 
-async def test_who_gets_no_answer_is_told_in_words() -> None:
+async def test_a_timeout_has_a_readable_message() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         stub = Stub(channel(f"ipv4:127.0.0.1:{server.getsockname()[1]}"), 0.2)
         with pytest.raises(Unavailable, match="the request timed out"):

@@ -1,4 +1,4 @@
-"""The scheduler's scenarios: where tasks go, what waits and why, and what wakes it up."""
+"""The scheduler: where tasks are placed, why they stay pending, and which changes make it try again."""
 
 from __future__ import annotations
 
@@ -75,7 +75,8 @@ def test_spreads_evenly() -> None:
 
 
 def test_fewest_tasks_of_the_service_before_fewest_tasks() -> None:
-    """HA: a node full of other services' tasks still comes before one that has a task of this service."""
+    """For high availability, a node full of other services' tasks ranks before a node that has a task of this
+    service."""
     rounds = start(node("a"), node("b"))
     web, other = service("web"), service("other")
     rounds.put(web, other, *running(other, "a", 10), *running(web, "b", 1))
@@ -163,7 +164,7 @@ def test_multiple_preferences_are_levels() -> None:
     assert rounds.per_node(web) == {"a": 2, "b": 1, "c": 1, "d": 4}
 
 
-def test_scaling_up_keeps_branches_even_with_what_is_there() -> None:
+def test_scaling_up_balances_branches_counting_existing_tasks() -> None:
     machines = [node("a", labels={"az": "1"}), node("b", labels={"az": "2"}), node("c", labels={"az": "3"})]
     rounds = start(*machines)
     web = service("web", preferences=["node.labels.az"])
@@ -180,7 +181,7 @@ def test_a_full_branch_leaves_the_rest_to_the_others() -> None:
     assert rounds.per_node(web) == {"a": 1, "b": 5}
 
 
-def test_tasks_on_nodes_that_take_none_count_for_their_branch() -> None:
+def test_tasks_on_unavailable_nodes_count_for_their_branch() -> None:
     machines = [
         node("a", labels={"az": "1"}, availability="pause"),
         node("b", labels={"az": "1"}),
@@ -285,7 +286,7 @@ def test_what_fits_is_placed_and_the_rest_waits() -> None:
 
 
 @pytest.mark.parametrize("how", ["ended", "deleted"])
-def test_resources_that_become_free_wake_who_waits(how: str) -> None:
+def test_freed_resources_wake_pending_tasks(how: str) -> None:
     rounds = start(node("a", memory=GIB))
     web, other = service("web", memory=GIB), service("other", memory=GIB)
     [held] = running(other, "a", 1)
@@ -331,7 +332,7 @@ def test_host_ports() -> None:
     assert rounds.per_node(other) == {"a": 1, "b": 1}
 
 
-def test_labels_that_come_to_match_wake_who_waits() -> None:
+def test_a_matching_label_wakes_pending_tasks() -> None:
     rounds = start(node("a"), node("b"))
     web = service("web", constraints=["node.labels.disk==ssd"])
     rounds.put(web, *tasks_of(web, 1))
@@ -340,7 +341,7 @@ def test_labels_that_come_to_match_wake_who_waits() -> None:
     assert rounds.per_node(web) == {"b": 1}
 
 
-def test_a_reason_is_written_again_only_when_it_stood_for_a_while() -> None:
+def test_a_pending_reason_is_rewritten_only_after_a_delay() -> None:
     rounds = start(node("a", memory=GIB))
     web = service("web", memory=2 * GIB)
     rounds.put(web, *tasks_of(web, 1))
@@ -352,8 +353,8 @@ def test_a_reason_is_written_again_only_when_it_stood_for_a_while() -> None:
     assert not rounds.wake
 
 
-def test_a_reason_follows_what_others_take() -> None:
-    """A node that had memory, but not the port, has neither any more."""
+def test_a_pending_reason_is_updated_when_other_tasks_take_resources() -> None:
+    """The node first lacks only the port, and later the memory too."""
     rounds = start(node("a", memory=2 * GIB))
     first, web = service("first", ports=[HTTP]), service("web", memory=GIB, ports=[HTTP])
     rounds.put(first, *tasks_of(first, 1), web, *tasks_of(web, 1))
@@ -364,7 +365,7 @@ def test_a_reason_follows_what_others_take() -> None:
     assert waiting(rounds, web) == ["no suitable node (1 node: 1 insufficient memory)"]
 
 
-def test_nothing_is_planned_again() -> None:
+def test_an_unchanged_state_gives_an_empty_plan() -> None:
     scheduler = Scheduler()
     rounds = Rounds(scheduler)
     web = service("web", memory=GIB)
@@ -375,7 +376,7 @@ def test_nothing_is_planned_again() -> None:
     assert (plan.puts, plan.deletes) == ([], [])
 
 
-def test_a_new_leader_goes_on_where_the_old_one_stopped() -> None:
+def test_a_new_leader_continues_where_the_old_one_stopped() -> None:
     rounds = Rounds()
     web = service("web", memory=GIB)
     rounds.put(node("a", memory=2 * GIB), web, *running(web, "a", 1), *tasks_of(web, 2))
@@ -396,7 +397,7 @@ def test_a_new_leader_goes_on_where_the_old_one_stopped() -> None:
         (TaskState.FAILED, TaskState.RUNNING),
     ],
 )
-def test_tasks_that_are_not_the_schedulers(state: TaskState, desired: TaskState) -> None:
+def test_tasks_that_the_scheduler_must_not_place(state: TaskState, desired: TaskState) -> None:
     rounds = start(node("a"))
     web = service("web")
     rounds.put(web, *tasks_of(web, 1, state=state, desired=desired))
@@ -404,7 +405,7 @@ def test_tasks_that_are_not_the_schedulers(state: TaskState, desired: TaskState)
 
 
 @pytest.mark.parametrize("desired", [TaskState.READY, TaskState.RUNNING, TaskState.COMPLETE])
-def test_tasks_that_are(desired: TaskState) -> None:
+def test_tasks_that_the_scheduler_must_place(desired: TaskState) -> None:
     rounds = start(node("a"))
     web = service("web")
     rounds.put(web, *tasks_of(web, 1, desired=desired))
@@ -508,7 +509,7 @@ def test_devices_are_shared_unless_reserved() -> None:
     assert waiting(rounds, other) == ["no suitable node (2 nodes: 2 without device amd.com/gpu=0)"] * 2
 
 
-def test_who_shares_a_namespace_goes_where_the_other_runs() -> None:
+def test_a_task_that_shares_a_namespace_is_placed_with_its_owner() -> None:
     rounds = start(node("a"), node("b"), node("c"))
     donor, guest = service("donor"), service("guest")
     container = ContainerSpec(pids_mode="service:donor")
@@ -567,7 +568,7 @@ def slot_tasks(db: Service, slots: int, **fields: object) -> list[Task]:
     return [replace(t, slot_volumes=True, meta=Meta(created_at=NOW)) for t in tasks]
 
 
-def test_a_slot_with_volumes_waits_for_its_node_and_says_so() -> None:
+def test_a_slot_with_volumes_waits_for_its_node_and_reports_it() -> None:
     rounds = start(node("a", hostname="db1"), node("b"))
     db = stateful()
     rounds.put(db, *slot_tasks(db, 1))
@@ -584,7 +585,7 @@ def test_a_slot_with_volumes_waits_for_its_node_and_says_so() -> None:
     assert rounds.per_node(db) == {"a": 1}
 
 
-def test_slots_get_volumes_of_their_own_like_the_one_that_the_service_names() -> None:
+def test_each_slot_gets_its_own_copy_of_the_services_volume_spec() -> None:
     driver = Driver(name="local", options={"type": "tmpfs"})
     rounds = start(node("a"))
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data", labels={"a": "b"}, driver=driver)))
@@ -601,7 +602,7 @@ def test_slots_get_volumes_of_their_own_like_the_one_that_the_service_names() ->
     assert shared.node_id == ""
 
 
-def test_a_slot_leaves_its_volumes_once_its_policy_says_so() -> None:
+def test_a_slot_leaves_its_volumes_after_volumes_move_after() -> None:
     rounds = start(node("a", state=NodeState.DOWN), node("b"))
     db = stateful(move_after=600.0)
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data.1"), node_id="a"), db, *slot_tasks(db, 1))
@@ -616,7 +617,7 @@ def test_a_slot_leaves_its_volumes_once_its_policy_says_so() -> None:
 
 
 @pytest.mark.parametrize("snapshot", ["", "latest"])
-def test_a_slot_never_leaves_a_volume_that_is_on_its_way(snapshot: str) -> None:
+def test_a_slot_never_leaves_a_volume_that_is_being_moved(snapshot: str) -> None:
     rounds = start(node("a"), node("b"))
     db = stateful(move_after=30.0)
     move = VolumeMove(to="b", group="v", phase="finishing", snapshot=snapshot)
@@ -636,7 +637,7 @@ def test_a_bound_volume_decides_the_node() -> None:
     assert rounds.per_node(db) == {"b": 3}
 
 
-def test_a_volume_that_moved_wakes_who_waits() -> None:
+def test_a_moved_volume_wakes_pending_tasks() -> None:
     rounds = start(node("a"), node("b", availability="drain", hostname="old"))
     rounds.put(Volume(id="v", spec=VolumeSpec(name="data"), node_id="b"))
     db = service("db", container=ContainerSpec(mounts=(Mount(source="data", target="/data"),)))

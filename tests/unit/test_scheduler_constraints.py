@@ -81,12 +81,12 @@ def test_parses(text: str, key: str, operator: str, value: str) -> None:
 
 
 @pytest.mark.parametrize(("text", "expected"), WRONG)
-def test_says_what_is_wrong(text: str, expected: str) -> None:
+def test_invalid_constraints_are_explained(text: str, expected: str) -> None:
     with pytest.raises(Invalid, match=expected.replace("?", r"\?")):
         parse(text)
 
 
-def test_names_the_place() -> None:
+def test_an_error_names_the_field_path() -> None:
     with pytest.raises(Invalid, match=r"services\.web\.placement\.constraints\[1\]: constraint 'x==1'"):
         parse_all(["node.role==manager", "x==1"], "services.web.placement")
 
@@ -104,7 +104,7 @@ def test_all_must_match_and_the_first_that_does_not_is_named() -> None:
     assert unmatched(constraints[:1], a_node()) is None
 
 
-def test_what_cannot_be_parsed_matches_no_node() -> None:
+def test_an_invalid_constraint_matches_no_node() -> None:
     assert not node_matches(["nonsense"], a_node())
 
 

@@ -307,7 +307,7 @@ def test_explains_by_count() -> None:
     assert no_suitable_node({}).text == "no suitable node (the cluster has no nodes)"
 
 
-def test_usage_follows_the_view_and_equals_one_made_anew() -> None:
+def test_cached_usage_follows_the_view_and_equals_a_fresh_computation() -> None:
     rounds = Rounds()
     usage = Usage()
     machine = node("n", cpus=8)

@@ -22,7 +22,7 @@ def order(rounds: Rounds, owner: Service, tasks: list[Task] | None = None) -> li
     return [task.slot for task in found]
 
 
-def test_the_fullest_node_gives_first() -> None:
+def test_the_fullest_node_loses_tasks_first() -> None:
     rounds = Rounds()
     web = service("web")
     rounds.put(web, node("a"), node("b"), node("c"))
@@ -32,7 +32,7 @@ def test_the_fullest_node_gives_first() -> None:
     assert sorted(t.node_id for t in remaining) == ["a", "b", "c"]
 
 
-def test_what_does_not_run_goes_first() -> None:
+def test_tasks_that_are_not_running_are_removed_first() -> None:
     rounds = Rounds()
     web = service("web")
     rounds.put(web, node("a"), node("b"), node("down", state=NodeState.DOWN), node("d", availability="drain"))
@@ -84,7 +84,7 @@ def test_binpack_empties_the_emptiest_node() -> None:
     assert order(rounds, web)[:2] == [5, 4]
 
 
-def test_every_task_is_named_once() -> None:
+def test_every_task_is_ranked_once() -> None:
     rounds = Rounds()
     web = service("web")
     rounds.put(web, node("a"))

@@ -13,14 +13,14 @@ NODES = [
 ]
 
 
-def test_ids_are_cut_first_to_what_tables_have() -> None:
+def test_ids_are_shortened_first() -> None:
     wide, narrow = aligned(NODES), aligned(fitted(NODES, 70))
     assert max(map(len, wide.splitlines())) > 70 >= max(map(len, narrow.splitlines()))
     assert "2zn1cddex0py * " in narrow
     assert fitted(NODES, 200) == NODES
 
 
-def test_long_texts_lose_their_ends_and_names_stay() -> None:
+def test_long_texts_are_truncated_and_names_are_kept() -> None:
     name = "a_long_name_of_a_service"
     table = ["ID\tNAME\tIMAGE\tERROR\tPORTS", f"1\t{name}\t{'i' * 60}\t{'e' * 50}\t", "2\tweb\timage\t\t"]
     shown = aligned(fitted(table, 80), 1).splitlines()
@@ -30,7 +30,7 @@ def test_long_texts_lose_their_ends_and_names_stay() -> None:
     assert shown[1].count("…") == 2
 
 
-def test_what_does_not_fit_on_one_line_takes_several() -> None:
+def test_a_row_that_does_not_fit_is_wrapped() -> None:
     image, name = f"registry.example.com/{'i' * 40}:1.4", "analytics-production_event-gateway.1"
     table = [
         "ID\tNAME\tIMAGE\tNODE\tDESIRED STATE\tCURRENT STATE\tERROR",
@@ -46,7 +46,7 @@ def test_what_does_not_fit_on_one_line_takes_several() -> None:
     )
 
 
-def test_what_is_wrong_is_red(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bad_states_are_red(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NO_COLOR", raising=False)
     assert coloured("m1  Down  Ready") == "m1  \x1b[31mDown\x1b[0m  Ready"
     monkeypatch.setenv("NO_COLOR", "1")

@@ -1,4 +1,4 @@
-"""Secrets at rest."""
+"""Encryption of secrets at rest."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pyswarm.errors import Fatal, Invalid
 
 
 @pytest.mark.parametrize("data", [b"x", b"a secret", bytes(500_000)])
-def test_what_is_sealed_opens_again_and_does_not_show(data: bytes) -> None:
+def test_sealed_data_hides_its_content_and_can_be_opened(data: bytes) -> None:
     sealer = Sealer(new_key())
     sealed = sealer.seal(data)
     assert sealer.open(sealed) == data
@@ -19,12 +19,12 @@ def test_what_is_sealed_opens_again_and_does_not_show(data: bytes) -> None:
     assert sealer.seal(data) != sealed
 
 
-def test_nothing_stays_nothing() -> None:
+def test_empty_data_stays_empty() -> None:
     sealer = Sealer(new_key())
     assert sealer.seal(b"") == b"" == sealer.open(b"")
 
 
-def test_another_key_and_damage_are_told_apart() -> None:
+def test_a_wrong_key_and_corruption_give_different_errors() -> None:
     sealer = Sealer(new_key())
     sealed = sealer.seal(b"secret")
     with pytest.raises(Fatal, match="with another key"):
@@ -48,7 +48,7 @@ def test_a_replaced_key_still_opens() -> None:
         Sealer(old).open(both.seal(b"secret"))
 
 
-def test_keys_have_their_length() -> None:
+def test_keys_must_have_32_bytes() -> None:
     for keys in ((), (b"short",)):
         with pytest.raises(Invalid, match="32 bytes"):
             Sealer(*keys)
@@ -64,7 +64,7 @@ def test_file_is_private_and_reads_back(tmp_path: Path) -> None:
     assert Sealer.load(path).open(sealed) == b"secret"
 
 
-def test_unusable_files_are_fatal_and_say_the_way_out(tmp_path: Path) -> None:
+def test_an_unusable_key_file_is_fatal_and_the_error_names_a_fix(tmp_path: Path) -> None:
     path = tmp_path / "seal.key"
     with pytest.raises(Fatal, match=r"No such file.*backup"):
         Sealer.load(path)

@@ -1,4 +1,4 @@
-"""Seccomp profiles: conditions, what is left out, and Docker's as the default."""
+"""Seccomp profiles: conditional rules, omitted rules, and Docker's profile as the default."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_bad_profiles(content: str) -> None:
         Profiles(X86).text(content, frozenset())
 
 
-def test_texts_are_kept() -> None:
+def test_converted_profiles_are_cached() -> None:
     profiles = Profiles(X86)
     content = json.dumps(PROFILE)
     assert profiles.text(content, frozenset()) is profiles.text(content, frozenset())
@@ -83,7 +83,7 @@ def default(machine: Machine, *more: str) -> dict[str, Any]:
 
 
 def allows(profile: dict[str, Any], call: str, value: int = 0) -> bool:
-    """Whether a call with this first argument goes through."""
+    """Return whether the profile allows a system call with this first argument."""
     compare = {
         "SCMP_CMP_EQ": lambda arg: value == arg["value"],
         "SCMP_CMP_MASKED_EQ": lambda arg: value & arg["value"] == arg["valueTwo"],
@@ -133,7 +133,7 @@ def test_no_rules_for_an_abi_that_the_kernel_does_not_run():
     assert default(Machine("x86_64", x32=False))["architectures"] == ["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"]
 
 
-def test_new_processes_without_new_namespaces() -> None:
+def test_clone_is_allowed_only_without_new_namespaces() -> None:
     made = default(X86)
     assert allows(made, "clone", 0x11) and not allows(made, "clone", 0x10000000)
     clone = next(rule for rule in default(Machine("s390x"))["syscalls"] if rule["names"] == ["clone"])

@@ -26,7 +26,7 @@ def web(image: str, auth: str = "") -> ServiceSpec:
 
 
 class Nodes:
-    """Agents that know some images, and ask a registry that gives `answer` for others."""
+    """Fake agents that have some images. For other images, the registry's response is `answer`."""
 
     def __init__(self, answer: str | PyswarmError, **local: str) -> None:
         self.answer = answer
@@ -66,7 +66,7 @@ def service(image: str, auth: str = "") -> Service:
     return Service(id="s1", spec=web(image, auth))
 
 
-async def test_a_deploy_without_a_login_keeps_the_one_that_is_there() -> None:
+async def test_a_deploy_without_a_login_keeps_the_stored_one() -> None:
     async with leading(objects=[service(f"reg.example/app:1@{OLD}", AUTH)]) as leader:
 
         async def deployed(image: str) -> str:
@@ -104,7 +104,7 @@ async def test_nothing_is_stopped_for_an_image_that_does_not_exist() -> None:
         assert (await pinned(leader, Nodes(missing), "app:1.99"))[0] == "app:1.99", "nothing runs"
 
 
-async def test_what_runs_stays_as_it_is_while_the_registry_is_away() -> None:
+async def test_the_pinned_image_is_kept_while_the_registry_is_down() -> None:
     async with leading(objects=[service(f"app:1@{OLD}"), running(), ready("n1")]) as leader:
         for reason in (Unavailable("no registry"), NotFound("the tag is gone")):
             image, warnings = await pinned(leader, Nodes(reason), "app:1", keep=True)

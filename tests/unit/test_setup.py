@@ -32,7 +32,9 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
         ),
     ],
 )
-def test_the_next_machine_gets_it_as_this_one_did(prefix: str, origin: dict[str, object], way: str) -> None:
+def test_the_install_hint_matches_this_machines_installation(
+    prefix: str, origin: dict[str, object], way: str
+) -> None:
     assert way in source.install_hint("1.0", prefix, origin)
 
 
@@ -48,7 +50,7 @@ def packages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return lacking
 
 
-def test_what_is_missing_is_said_and_installed(packages: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_missing_packages_are_listed_and_installed(packages: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert run(["setup", "--check"]) == 1
     assert capfd.readouterr().out == "Missing: runc, conmon\n"
     assert packages.read_text() != ""

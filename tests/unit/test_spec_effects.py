@@ -32,7 +32,8 @@ BASE = TaskSpec(
 
 
 def planned(spec: TaskSpec) -> tuple[Any, ...]:
-    """Return what a node makes of a spec: OCI configurations for both cgroup versions, /etc files and health check."""
+    """Return what a node builds from a spec: OCI configurations for both cgroup versions, /etc files and the health
+    check."""
     task, container = Task(id="t1", spec=spec), spec.container
     preparation.refuse_unsupported(container)
     launch = Launch(
@@ -70,7 +71,7 @@ def with_field(value: Any, cls: str, name: str, sample: Any) -> Any:
 @pytest.mark.parametrize(("cls", "name"), [(cls, name) for cls in SAMPLES for name in SAMPLES[cls]])
 def test_a_field_changes_the_planned_container(cls: str, name: str) -> None:
     spec = with_field(BASE, cls, name, SAMPLES[cls][name])
-    if cls == "Resources":  # a reservation must not pass for a limit
+    if cls == "Resources":  # a reservation must not be mistaken for a limit
         spec = replace(spec, resources=replace(spec.resources, reservations=BASE.resources.reservations))
     assert planned(spec) != planned(BASE)
 

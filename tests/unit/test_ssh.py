@@ -81,7 +81,7 @@ def test_grpc_gets_all_addresses_in_one_target(addresses: list[str], target: str
     assert endpoint.grpc_target(addresses) == target
 
 
-def test_a_name_beside_learned_addresses_is_resolved() -> None:
+def test_a_host_name_is_resolved_when_combined_with_learned_addresses() -> None:
     target = endpoint.grpc_target(["localhost:2378", "10.0.0.2:2378"])
     assert "127.0.0.1" in target and "10.0.0.2" in target
 
@@ -214,7 +214,7 @@ sys.exit(run(["-H", host, "stack", "deploy", "-d", "-c", file, "shop"]) or run([
 """
 
 
-def test_the_client_needs_nothing_that_only_linux_or_a_node_has(tmp_path: Path) -> None:
+def test_the_client_needs_no_linux_only_or_node_modules(tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text("services: {web: {image: nginx}}")
     with CliManager(tmp_path):
         command = [

@@ -52,7 +52,7 @@ async def stored(c):
     return await c.leader.controller.read(lambda view: view.revisions("shop"))
 
 
-async def test_each_role_sees_only_its_share(shop):
+async def test_each_role_sees_only_what_it_may(shop):
     async def visible(peer, request=FIRST):
         data = to_bytes(await shop.api.get_revision(request, peer))
         data += to_bytes(await shop.api.revisions(RevisionsRequest(stack="shop"), peer))

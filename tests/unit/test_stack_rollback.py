@@ -1,4 +1,4 @@
-"""`stack rollback`, `stack deploy --atomic`, `pre_deploy` and `stack run`, against a manager with played agents."""
+"""`stack rollback`, `stack deploy --atomic`, `pre_deploy` and `stack run`, against a manager with simulated agents."""
 
 from __future__ import annotations
 
@@ -237,7 +237,7 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
     assert "has no service wep (did you mean web?)" in swarm("stack", "run", "shop", "wep", code=1).stderr
 
 
-def test_a_one_off_outlasts_a_prune_but_not_its_command(swarm, project, monkeypatch):
+def test_a_one_off_survives_a_prune_but_is_removed_when_its_command_ends(swarm, project, monkeypatch):
     def start(word):
         spec = with_container(one_off(specs(swarm)["shop_web"], word.lower(), [word]), attach_first=True)
         swarm._call(lambda tx: new_service(tx, spec))  # as by a client that is killed afterwards
@@ -254,7 +254,7 @@ def test_a_one_off_outlasts_a_prune_but_not_its_command(swarm, project, monkeypa
 
 
 @pytest.mark.parametrize(("flags", "web"), [(["--atomic"], service(1)), ([], hooked(1))])
-def test_what_an_older_leader_would_ignore_is_refused(swarm, project, monkeypatch, flags, web):
+def test_features_that_an_older_leader_would_ignore_are_refused(swarm, project, monkeypatch, flags, web):
     async def as_before_revisions(client, request):
         return replace(await deploy(client, request), keeps_revisions=False)
 

@@ -34,7 +34,7 @@ class TestMemoryStore(StoreContract):
     pass
 
 
-async def test_cut_off_manager_fails_and_its_watch_catches_up(server: MemoryServer) -> None:
+async def test_a_partitioned_manager_fails_and_its_watch_catches_up_later(server: MemoryServer) -> None:
     far, near = MemoryStore(server), MemoryStore(server)
     async with far.watch(0) as batches:
         far.cut()
@@ -50,7 +50,7 @@ async def test_cut_off_manager_fails_and_its_watch_catches_up(server: MemoryServ
     assert len((await far.list()).objects) == 1
 
 
-async def test_lease_of_a_cut_off_leader_runs_out(server: MemoryServer) -> None:
+async def test_the_lease_of_a_partitioned_leader_expires(server: MemoryServer) -> None:
     far, near = MemoryStore(server), MemoryStore(server)
     async with far.campaign("far", ttl=0.01) as leadership:
         next_leader = asyncio.create_task(lead_once(near, "near"))
@@ -59,7 +59,7 @@ async def test_lease_of_a_cut_off_leader_runs_out(server: MemoryServer) -> None:
         assert await within(next_leader) == "near"
 
 
-async def test_lease_is_kept_when_the_cut_heals_in_time(server: MemoryServer) -> None:
+async def test_the_lease_is_kept_if_the_partition_heals_in_time(server: MemoryServer) -> None:
     store = MemoryStore(server)
     async with store.campaign("one", ttl=0.2) as leadership:
         store.cut()
@@ -93,7 +93,7 @@ async def test_refused_commit_did_not_happen(server: MemoryServer) -> None:
     assert await store.get("task", "t1") is None
 
 
-async def test_server_down_fails_all_and_keeps_leases(server: MemoryServer) -> None:
+async def test_a_server_outage_fails_all_calls_and_keeps_leases(server: MemoryServer) -> None:
     store = MemoryStore(server)
     async with store.campaign("one", ttl=0.01) as leadership:
         server.set_down(True)

@@ -1,4 +1,4 @@
-"""Daemons kept alive: real processes that die, hold locks, are adopted and stopped; logs that stay bounded."""
+"""The supervisor with real processes: restarts, locks, adoption, stopping, and log size limits."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ def test_a_daemon_that_runs_already_is_adopted(node: Node) -> None:
         process.wait()
 
 
-def test_a_daemon_that_fails_at_once_is_tried_ever_less_often(tmp_path: Path) -> None:
+def test_a_daemon_that_fails_immediately_is_restarted_with_backoff(tmp_path: Path) -> None:
     daemon = Daemon("agent", tmp_path, tmp_path)
     pauses: list[float] = []
     for _ in range(9):
@@ -150,7 +150,7 @@ def test_a_lock_is_held_by_one_process_and_named(tmp_path: Path) -> None:
 def test_logs_stay_bounded_while_a_daemon_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(supervisor, "LOG_LIMIT", 100)
     log = tmp_path / "agent.log"
-    supervisor.trim(log)  # there is none yet
+    supervisor.trim(log)  # the log does not exist yet
     with log.open("ab", buffering=0) as file:
         file.write(b"x" * 101)
         supervisor.trim(log)

@@ -38,7 +38,7 @@ def manager(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CliManager]:
 
 
 def both(manager: CliManager, work: Any) -> Any:
-    """What the work comes to with a client of either kind, which must be the same."""
+    """Run the work with both kinds of client, check that the results are equal, and return the result."""
 
     async def go(at_once: bool) -> Any:
         async with Client.local(manager.run_dir / "pyswarm.sock", at_once=at_once) as client:
@@ -59,14 +59,14 @@ def test_an_answer_of_many_frames_arrives_whole(manager: CliManager) -> None:
     assert len(both(manager, lambda client: client.services())) == len(MANY)
 
 
-def test_errors_keep_their_class_and_their_words(manager: CliManager) -> None:
+def test_errors_keep_their_class_and_message(manager: CliManager) -> None:
     assert both(manager, lambda client: client.get(Service, "größe %41 nicht da")) == (
         NotFound,
         "no such service: größe %41 nicht da",
     )
 
 
-def test_a_node_is_asked(manager: CliManager) -> None:
+def test_node_commands_work(manager: CliManager) -> None:
     manager.played.answers["system.df"] = {"images": {"total": 7}}
     assert both(manager, lambda client: node_client.ask(client, "system.df", {})) == {"images": {"total": 7}}
     manager.played.answers["system.df"] = Conflict("not now")
@@ -87,12 +87,12 @@ def test_a_request_that_is_too_large_goes_through_grpc(manager: CliManager) -> N
     [
         (b"", Unavailable),
         (b"\0\0\x04\x07\0\0\0\0\0" + bytes(4), Unavailable),  # GOAWAY
-        (b"\0\0\x03\x01\x05\0\0\0\x01" + b"\x00\x81\xff", NotUnderstood),  # Huffman's code
-        (b"\0\0\x01\x01\x05\0\0\0\x01" + b"\xff", NotUnderstood),  # cut off
+        (b"\0\0\x03\x01\x05\0\0\0\x01" + b"\x00\x81\xff", NotUnderstood),  # Huffman coded
+        (b"\0\0\x01\x01\x05\0\0\0\x01" + b"\xff", NotUnderstood),  # truncated
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", Unavailable),
     ],
 )
-def test_other_answers_are_told_as_what_they_are(
+def test_unexpected_responses_raise_the_matching_error(
     tmp_path: Path, answer: bytes, error: type[Exception]
 ) -> None:
     with socket.socket(socket.AF_UNIX) as listening:

@@ -62,7 +62,7 @@ def change(tables: Tables, **fields: object) -> NetworkTable:
     return tables.networks["net"]
 
 
-def test_members_come_change_and_go_in_the_order_of_their_ids() -> None:
+def test_members_are_added_changed_and_removed_in_id_order() -> None:
     tables = start()
     table = change(tables, members=(member("a"), member("d", healthy=True)), removed_members=("b",))
     assert [(m.task_id, m.healthy) for m in table.members] == [("a", False), ("d", True)]
@@ -81,7 +81,7 @@ def test_a_change_to_an_unknown_table_asks_for_a_new_stream() -> None:
         start().take(Assignments(complete=False, network_changes=(NetworkChange(network_id="gone"),)))
 
 
-def test_ports_of_the_services_that_are_named_are_replaced() -> None:
+def test_only_the_ports_of_the_named_services_are_replaced() -> None:
     tables = start()
     news = (
         IngressChange(service_id="s", ports=(port("s", 85, 3), port("s", 81))),
@@ -91,7 +91,7 @@ def test_ports_of_the_services_that_are_named_are_replaced() -> None:
     assert tables.ingress == (port("s", 81), port("s", 85, 3))
 
 
-def test_a_complete_set_forgets_what_was_before() -> None:
+def test_a_complete_set_replaces_the_previous_state() -> None:
     tables = start()
     tables.take(Assignments(networks=(), ingress=None))
     assert (tables.networks, tables.ingress) == ({}, ())

@@ -50,7 +50,7 @@ def task(slot: int = 2, **container: Any) -> Task:
         ("plain {braces}", "plain {braces}"),
     ],
 )
-def test_what_a_template_can_say(text: str, expected: str) -> None:
+def test_template_fields_are_expanded(text: str, expected: str) -> None:
     assert expand_container(task(env=(f"A={text}",)), NODE).env == (f"A={expected}",)
 
 
@@ -72,7 +72,7 @@ def test_mounts_and_hostname() -> None:
     assert made.volume_driver == Driver(name="local", options={"device": "/srv/2"})
 
 
-def test_a_spec_without_templates_is_itself() -> None:
+def test_a_spec_without_templates_is_returned_unchanged() -> None:
     plain = task(env=("A=1",), hostname="h")
     assert expand_container(plain, NODE) is plain.spec.container
 
@@ -123,7 +123,7 @@ def test_a_stacks_variables_are_text_unless_they_name_the_task_or_escape_braces(
     assert expand_container(one, NODE).env == (*text, "SLOT=2", "OLD={{x")
 
 
-def test_a_projects_variables_may_be_templates_for_its_own_programs():
+def test_variables_of_a_compose_project_may_hold_other_programs_templates():
     own = "NOTIFY={{range .}}{{.Message}}{{end}}"
     one = task(env=(own, "SLOT={{ .Task.Slot }}"), labels={"com.docker.compose.project": "p"})
     assert expand_container(one, NODE).env == (own, "SLOT=2")
@@ -146,7 +146,7 @@ def test_a_projects_variables_may_be_templates_for_its_own_programs():
     ],
     ids=range(8),
 )
-def test_a_template_that_would_hold_up_a_manager_or_a_node_is_refused(text: str, said: str) -> None:
+def test_a_template_that_is_too_expensive_is_refused(text: str, said: str) -> None:
     with pytest.raises(Invalid, match=rf"env\[0\]: .*{said}"):
         expand_container(task(env=(f"A={text}",)), NODE)
 

@@ -10,7 +10,7 @@ from pyswarm.objects import ContainerStats, Node, Service, Task, TaskState
 from tests.unit.docker_engine import world
 
 
-def test_what_takes_most_comes_first() -> None:
+def test_the_heaviest_users_are_listed_first() -> None:
     objects = world(1_000_000.0)
     nodes = [each for each in objects if isinstance(each, Node)]
     services = [each for each in objects if isinstance(each, Service)]

@@ -15,7 +15,7 @@ def told(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
     return [each.text.partition(":")[0] for each in path_findings({**ways, **answers}, 4789)]
 
 
-def test_each_fault_is_told_once() -> None:
+def test_each_fault_is_reported_once() -> None:
     assert told({}) == []
     assert told({("m1", "w1"): SILENT}) == ["VXLAN packets are blocked between m1 and w1"]
     assert told({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == [

@@ -35,7 +35,7 @@ def test_the_key_is_sealed_and_kept():
     assert with_page_key(stored, replace(shown, ui_cert=""), seal).ui_key == b""
 
 
-def test_what_does_not_fit_is_refused():
+def test_a_key_that_does_not_match_is_refused():
     other = pki.create_root(time.time())
     for key in (b"", b"no key", other.key):
         with pytest.raises(Invalid, match="--ui-key"):
@@ -43,7 +43,7 @@ def test_what_does_not_fit_is_refused():
 
 
 @pytest.mark.parametrize("address", ["8443", "host:8443", "0.0.0.0", "0.0.0.0:0", "0.0.0.0:70000", "[::]:x"])
-def test_what_is_no_address(address):
+def test_an_invalid_address_is_refused(address):
     with pytest.raises(Invalid, match="ui_addr"):
         validate.cluster(ClusterSpec(ui_addr=address))
     validate.cluster(ClusterSpec(ui_addr="[::]:8443"))

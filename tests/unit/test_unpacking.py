@@ -48,7 +48,9 @@ def test_names_and_modes_are_made_harmless(tmp_path: Path) -> None:
     ],
     ids=["by its name", "through a link"],
 )
-def test_nothing_lands_outside(tmp_path: Path, members: list[tuple[str, dict[str, object]]]) -> None:
+def test_nothing_is_extracted_outside_the_target(
+    tmp_path: Path, members: list[tuple[str, dict[str, object]]]
+) -> None:
     (tmp_path / "in").mkdir()
     with pytest.raises(tarfile.TarError):
         unpacking.unpack(archive(*members), tmp_path / "in")
@@ -65,7 +67,9 @@ def test_nothing_lands_outside(tmp_path: Path, members: list[tuple[str, dict[str
     ],
     ids=["link", "hard link", "pipe"],
 )
-def test_data_are_files_and_links_that_stay_inside(tmp_path: Path, fields: dict[str, object]) -> None:
+def test_data_archives_may_hold_only_files_and_links_that_stay_inside(
+    tmp_path: Path, fields: dict[str, object]
+) -> None:
     tar = archive(("a", fields))
     with pytest.raises(tarfile.TarError):
         unpacking.unpack_data(tar, tar.getmembers()[0], tmp_path)

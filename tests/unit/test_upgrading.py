@@ -17,7 +17,7 @@ from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, Nod
 
 
 def node(name: str, manager: str = "", state: NodeState = NodeState.READY) -> Node:
-    """`manager`: "" for a worker, `leader`, `reachable` or `unreachable`."""
+    """Return a node. `manager` is "" for a worker, or else `leader`, `reachable` or `unreachable`."""
     status = ManagerStatus(
         leader=manager == "leader",
         reachability="unreachable" if manager == "unreachable" else "reachable",
@@ -35,7 +35,7 @@ def test_managers_come_first_and_the_leader_last() -> None:
     assert [name_of(each) for each in in_order(nodes)] == ["m2", "m3", "w1", "w2", "m1"]
 
 
-def test_no_node_is_upgraded_beside_one_that_is_not_well() -> None:
+def test_no_node_is_upgraded_while_the_cluster_is_unhealthy() -> None:
     well = [node("m1", "leader"), node("w1")]
     assert health_problem(well[1], well) == ""
     assert "m2" in health_problem(well[1], [*well, node("m2", "unreachable")])
@@ -64,7 +64,7 @@ def test_no_node_is_upgraded_beside_one_that_is_not_well() -> None:
         ("checkout", "debian12_amd64", ["p.whl"], "update /src with git"),
     ],
 )
-def test_a_node_takes_what_fits_it(
+def test_a_node_gets_the_packages_that_fit_it(
     kind: str, system: str, files: list[str], found: list[str] | str | None
 ) -> None:
     here = Installed(kind, "1.0", "/src", system)  # type: ignore[arg-type]  # a Literal, from the table
@@ -75,13 +75,13 @@ def test_a_node_takes_what_fits_it(
         assert fitting(files, here) == (found or files)
 
 
-def test_packages_tell_their_version() -> None:
+def test_the_version_is_read_from_a_package_name() -> None:
     assert version_of("pyswarm_0.3.0+debian12_amd64.deb") == "0.3.0"
     assert version_of("pyswarm-0.3.0rc1-py3-none-any.whl") == "0.3.0rc1"
     assert version_of("other-0.3.0-py3-none-any.whl") == ""
 
 
-def test_what_is_no_package_is_refused(tmp_path: object) -> None:
+def test_a_file_that_is_not_a_package_is_refused(tmp_path: object) -> None:
     from pathlib import Path
 
     place = Path(str(tmp_path))
@@ -97,7 +97,7 @@ def test_what_is_no_package_is_refused(tmp_path: object) -> None:
     assert dataclasses.asdict(chosen(files[1:2], place))["version"] == "1.0"
 
 
-def test_a_downgrade_is_called_one() -> None:
+def test_a_downgrade_causes_a_warning() -> None:
     nodes = [Node(id="n", description=NodeDescription(hostname="m1", engine_version="0.10.0"))]
     assert "0.9.1 is a downgrade for m1 (0.10.0)" in downgrade_warning(nodes, "0.9.1")
     assert [downgrade_warning(nodes, version) for version in ("0.10.0", "1.0rc1")] == ["", ""]

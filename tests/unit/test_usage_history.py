@@ -24,7 +24,7 @@ def _task(id, service, node):
 
 
 def _report(figures, task, at, cores, memory=100):
-    """A report each five seconds, of a task that uses so many cores."""
+    """Send a report every five seconds for a task that uses the given number of cores."""
     stats = [
         ContainerStats(task_id=task.id, timestamp=at + 5 * i, cpu_nanos=int(5e9 * cores * i), memory=memory)
         for i in (0, 1)
@@ -49,7 +49,7 @@ def test_tasks_are_summed_by_service_and_by_node():
     assert {use.id: use.cpu for use in figures.now().services} == {"web": 0.5, "db": 2.0}
 
 
-def test_an_hour_is_remembered_and_no_more():
+def test_only_the_last_hour_is_kept():
     clock = Clock()
     figures, task = Figures(clock), _task("a", "web", "n1")
     for minute in range(HOUR + 5):
@@ -61,7 +61,7 @@ def test_an_hour_is_remembered_and_no_more():
     assert not figures.now().services[0].cpu_hour
 
 
-def test_what_has_gone_is_forgotten():
+def test_removed_services_are_forgotten():
     clock = Clock()
     figures = Figures(clock)
     _report(figures, _task("a", "web", "n1"), 0, 1)

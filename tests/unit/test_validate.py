@@ -1,4 +1,4 @@
-"""Every rule on a spec: what breaks it, and that the message names the field."""
+"""Every validation rule for specs: an input that breaks it, and a message that names the field."""
 
 from __future__ import annotations
 
@@ -178,7 +178,7 @@ BAD: list[tuple[ServiceSpec, str]] = [
 
 
 @pytest.mark.parametrize(("spec", "words"), BAD, ids=[words for _, words in BAD])
-def test_a_service_that_is_refused(spec: ServiceSpec, words: str) -> None:
+def test_invalid_services_are_refused(spec: ServiceSpec, words: str) -> None:
     with pytest.raises(Invalid, match=words):
         validate.service(spec)
 
@@ -202,7 +202,7 @@ def test_services_that_are_accepted() -> None:
         validate.service(spec)
 
 
-def test_all_problems_are_told_at_once() -> None:
+def test_all_problems_are_reported_together() -> None:
     with pytest.raises(Invalid) as error:
         validate.service(replace(container(image="", mounts=(Mount(target="x"),)), name=""))
     for words in ("name:", "image:", "mounts[0].target:"):
@@ -253,7 +253,7 @@ def test_other_specs_that_are_refused(check: Any, spec: Any, words: str) -> None
         check(spec)
 
 
-def test_what_nodes_hand_to_the_kernel_is_what_it_claims_to_be() -> None:
+def test_addresses_that_nodes_pass_to_the_kernel_are_validated() -> None:
     place = NetworkAttachmentSpec(target="n", mac_address="02:42", link_local=("near",), interface_name="a b")
     task = replace(GOOD.task, networks=(place,))
     ports = (PortConfig(target_port=80, host_ip="10.0.0.1 }\n"), PortConfig(target_port=81, host_ip="::1"))
@@ -264,14 +264,14 @@ def test_what_nodes_hand_to_the_kernel_is_what_it_claims_to_be() -> None:
     ]
 
 
-def test_what_an_earlier_release_accepted_can_still_be_scaled() -> None:
+def test_a_spec_that_an_earlier_release_accepted_can_still_be_scaled() -> None:
     stored = replace(GOOD, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, host_ip="localhost"),)))
     validate.service(replace(stored, mode=ServiceMode(replicas=0)), stored)
     with pytest.raises(Invalid, match="host_ip"):
         validate.service(stored, GOOD)
 
 
-def test_a_tag_is_of_ascii_as_for_nodes_and_compose_files() -> None:
+def test_an_image_tag_must_be_ascii_as_on_nodes_and_in_compose_files() -> None:
     with pytest.raises(Invalid, match="is not a valid reference"):
         validate.service(container(image="nginx:größe"))
 
@@ -279,6 +279,6 @@ def test_a_tag_is_of_ascii_as_for_nodes_and_compose_files() -> None:
 @pytest.mark.parametrize(
     "text", ["{{ 'jinja' }}", "{{''}}", "{{0x_}}", '{{"\\U99999999"}}', '{{printf "%c" -1}}']
 )
-def test_braces_with_what_is_no_value_of_go_are_refused_with_the_way_out(text: str) -> None:
+def test_braces_that_are_not_a_valid_template_are_refused_with_a_hint(text: str) -> None:
     with pytest.raises(Invalid, match=r"env\[0\]: template: .*write literal braces as"):
         validate.service(container(env=(f"A={text}",)))

@@ -1,4 +1,4 @@
-"""Which copies of volumes are due, and where; and what a deploy says of volumes."""
+"""Which volume replicas are due and on which nodes, and a deploy's warnings about volumes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def _due(stage: Stage) -> tuple[list[str], float]:
     return [each.node_id for each in agenda.copies], agenda.next_look
 
 
-def test_copies_are_made_where_services_can_go_on() -> None:
+def test_replicas_are_placed_where_their_services_can_run() -> None:
     stage = _stage("volume data copies=2", "create db image=a:1 volume=data constraint=node.id!=n2")
     assert _due(stage) == (["n3"], float("inf"))
     stage.do("copied data n3")
@@ -41,8 +41,8 @@ def test_copies_are_made_where_services_can_go_on() -> None:
     )
 
 
-def test_what_is_only_beginning_is_not_copied() -> None:
-    """A database that makes its first files could not go on from a copy of them."""
+def test_a_volume_is_not_copied_while_its_service_is_starting() -> None:
+    """A database that is still creating its first files could not start from a copy of them."""
     stage = _stage("volume data copies=2", "create db image=hang:1 volume=data")
     assert _due(stage) == ([], stage.now + 3)
     stage.do("update db image=a:1")
@@ -50,26 +50,26 @@ def test_what_is_only_beginning_is_not_copied() -> None:
     assert _due(stage)[0]
 
 
-def test_a_copy_that_failed_is_tried_again_before_the_last_one_is_too_old() -> None:
+def test_a_failed_copy_is_retried_before_the_last_one_is_too_old() -> None:
     assert [pause(Volume(id="v", spec=VolumeSpec(name="data", every=every))) for every in (10.0, 0.0)] == [
         10,
         60,
     ]
 
 
-def test_a_node_whose_tasks_have_their_own_gets_no_copy() -> None:
+def test_a_node_whose_tasks_have_their_own_volume_gets_no_replica() -> None:
     stage = _stage("volume data copies=3", "create db image=a:1 volume=data")
     stage.do("create each image=b:1 mode=global reads=data constraint=node.id==n3")
     assert _due(stage)[0] == ["n2"]
 
 
-def test_a_slots_own_volume_is_copied_like_the_volume_that_it_stands_for() -> None:
+def test_a_per_slot_volume_is_replicated_with_its_parents_settings() -> None:
     stage = _stage("volume data copies=2", "create db image=a:1 volume=data replicas=2 volumes_per_slot=true")
     found = due(stage.view, stage.now).copies
     assert sorted(volume.spec.name for each in found for volume in each.volumes) == ["data.1", "data.2"]
 
 
-def test_backups_are_due_when_asked_for_and_by_the_clock() -> None:
+def test_backups_are_due_on_request_and_on_schedule() -> None:
     stage = _stage("volume data", "create db image=a:1 volume=data")
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
@@ -97,8 +97,8 @@ def test_backups_are_due_when_asked_for_and_by_the_clock() -> None:
         ("volume=cache replicas=2", "", ""),
     ],
 )
-def test_a_deploy_says_who_shares_a_volume(words: str, first: str, then: str) -> None:
-    """Before its tasks have been placed, and when they have."""
+def test_a_deploy_warns_about_tasks_that_share_a_volume(words: str, first: str, then: str) -> None:
+    """The warning is the same before and after the tasks are placed."""
     stage = _stage("volume nas type=nfs", "volume cache per_node=true", "nobody-leads")
     stage.do(f"create web image=a:1 {words}")
     for said in (first, then):

@@ -64,7 +64,7 @@ def test_replicas_on_different_nodes_or_of_different_moments_are_brought_togethe
     assert _due(stage) == []
 
 
-def test_a_volume_with_more_copies_has_its_first_with_the_group() -> None:
+def test_a_volume_with_more_copies_keeps_its_first_replica_with_the_group() -> None:
     stage = _stage("volume data copies=3", "volume wal copies=2", "create db image=a:1 volume=data+wal")
     assert _due(stage) == [("n2", ["data", "wal"]), ("n3", ["data"])]
 
@@ -132,7 +132,7 @@ def test_a_group_is_restored_to_a_moment_that_all_volumes_have() -> None:
     assert chosen(released, "latest") == ["d3", "w4"]
 
 
-def test_late_and_absent_protection_shows() -> None:
+def test_overdue_and_missing_replicas_and_backups_are_reported() -> None:
     spec = VolumeSpec(name="data", copies=2, every=10.0, backup=replace(BACKUP, every=3600.0))
     copies = (VolumeCopy(node_id="n2", at=1000.0),)
     volume = Volume(id="v", spec=spec, node_id="n1", copies=copies, backups=VolumeBackups(at=1000.0))

@@ -1,4 +1,4 @@
-"""A volume's backup secret, and a node that can run its service, cannot be taken away from it."""
+"""A volume cannot lose its backup secret, or be moved to a node that cannot run its service."""
 
 from dataclasses import replace
 
@@ -21,7 +21,7 @@ from tests.unit.cli_manager import CliManager
 
 
 @pytest.mark.parametrize("said", ["bk", "s_bk"])
-def test_backups_have_the_newest_version_of_their_own_stack_s_secret(said):
+def test_backups_use_the_newest_version_of_their_own_stacks_secret(said):
     spec = VolumeSpec(name="data", labels={STACK_LABEL: "s"}, backup=BackupSpec(to="/b", secret=said))
     state = State(SeededIds(1))
     versions = [
@@ -36,7 +36,7 @@ def test_backups_have_the_newest_version_of_their_own_stack_s_secret(said):
     assert backup_secret(state.view, Volume(id="v", spec=spec)).id == "s_bk-2"
 
 
-async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot(tmp_path):
+async def test_the_backup_secret_cannot_be_removed_and_a_move_to_an_unsuitable_node_is_refused(tmp_path):
     stage = Stage()
     for line in (
         "node n1 n2",
@@ -69,7 +69,7 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
                 await client.move(await client.get(Volume, "data"), "n2")
 
 
-def test_it_goes_to_no_node_without_room_for_its_service():
+def test_a_volume_does_not_move_to_a_node_without_room_for_its_service():
     stage = Stage()
     for line in ("node n1 memory=4", "node n2 memory=1", "create db image=a:1 volume=data memory=3"):
         stage.do(line)
@@ -87,7 +87,7 @@ def _one_database(*more):
     return stage, lambda tx: move_volume(tx, tx.view.by_name(Volume, "data"), "n2")
 
 
-def test_a_sidecar_that_has_the_volume_comes_along():
+def test_a_sidecar_that_mounts_the_volume_moves_with_it():
     stage, move = _one_database()
     db = stage.view.service_named("db").spec
     task = replace(db.task, container=replace(db.task.container, network_mode="service:db"))
@@ -98,7 +98,7 @@ def test_a_sidecar_that_has_the_volume_comes_along():
     assert {t.service_name for t in stage.view.tasks_of_node("n2")} == {"db", "side"}
 
 
-def test_a_move_does_not_take_a_restores_place():
+def test_a_move_cannot_replace_a_restore_in_progress():
     stage, move = _one_database("freeze", "restore data")
     with pytest.raises(Conflict, match="being restored"):
         stage._change(move)
@@ -106,7 +106,7 @@ def test_a_move_does_not_take_a_restores_place():
     assert "cancelled" in stage.view.by_name(Volume, "data").trouble
 
 
-def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():
+def test_a_stack_secret_cannot_name_a_program_and_a_cluster_secret_takes_precedence():
     spec = VolumeSpec(name="data", labels={STACK_LABEL: "s"}, backup=BackupSpec(to="/b", secret="s_bk"))
     labels = {STACK_LABEL: "s", VERSION_OF_LABEL: "s_bk"}
     data = b"AWS_SECRET_ACCESS_KEY=a\n# A=b\n RESTIC_PASSWORD_COMMAND=true"
@@ -137,6 +137,6 @@ def test_a_lost_volume_is_restored_where_its_service_may_run():
         stage.do("restore data n2")
 
 
-def test_what_is_kept_of_a_volume_is_its_stacks():
+def test_a_kept_volume_belongs_to_the_same_stack():
     volume = Volume(id="v", spec=VolumeSpec(name="s_data", labels={STACK_LABEL: "s"}))
     assert kept_volume("k", volume, "s_data.kept", "n1").spec.labels[STACK_LABEL] == "s"

@@ -100,7 +100,7 @@ def test_failover_waits_for_the_fence_of_a_node_removed_by_force(lines, left):
     assert running_on(stage) == ["n2"]
 
 
-def test_removing_a_node_names_what_is_lost_and_its_name_is_remembered():
+def test_removing_a_node_warns_of_lost_data_and_its_name_is_remembered():
     stage = staged(*DATABASE, "down n1")
     stage._node("n1", lambda node: replace(node, description=replace(node.description, hostname="w1")))
     view = stage.view
@@ -137,7 +137,7 @@ def test_data_on_an_unrecognised_machine_is_offered_but_not_used():
     assert "`pyswarm volume update --node n1 data`" in advice(waiting(stage))
 
 
-def test_a_name_means_the_node_that_is_up_but_removal_takes_the_other():
+def test_a_duplicate_name_means_the_live_node_except_for_removal():
     stage = staged(*DATABASE)
     stage._node("n2", lambda node: replace(node, description=replace(node.description, hostname="w")))
     stage._node("n3", lambda node: replace(node, description=replace(node.description, hostname="w")))

@@ -35,7 +35,7 @@ from tests.memory_store import MemoryStore
 
 
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
-    """Answers each demand so, after some seconds."""
+    """Return an agent that answers each stream request with these replies, after a delay."""
     async for demand in broker.listen(node):
 
         async def messages(id: str = demand.id) -> AsyncIterator[AnswerMessage]:
@@ -48,8 +48,8 @@ async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -
 
 
 @pytest.mark.parametrize("first", ["source", "target"])
-async def test_the_end_that_knows_why_a_pass_broke_off_is_heard(first: str) -> None:
-    """The connection between the agents breaks for both, and either may be the first to tell."""
+async def test_a_failed_pass_reports_the_error_of_the_side_that_knows_the_cause(first: str) -> None:
+    """The connection between the agents breaks for both, and either may report it first."""
     broker = LogBroker(RandomIds())
     unreadable = NodeReply(kind="error", text="tar: a: Cannot open", error_class="Invalid")
     broken = NodeReply(kind="error", text="it ended early", error_class="Unavailable")
@@ -62,7 +62,7 @@ async def test_the_end_that_knows_why_a_pass_broke_off_is_heard(first: str) -> N
             await Copy(broker, "data", "source", "target").bring("1")
 
 
-async def test_a_move_that_is_given_up_copies_no_further() -> None:
+async def test_an_abandoned_move_stops_copying() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
     mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
@@ -71,7 +71,7 @@ async def test_a_move_that_is_given_up_copies_no_further() -> None:
     volume = Volume(id="v", spec=spec, node_id="source", move=VolumeMove(to="target", group="v", since=1.0))
 
     async def agent(node: str) -> None:
-        """It is at work for a long time."""
+        """An agent that stays busy for a long time."""
         demand = await anext(broker.listen(node))
 
         async def messages() -> AsyncIterator[AnswerMessage]:
@@ -96,7 +96,7 @@ async def test_a_move_that_is_given_up_copies_no_further() -> None:
             await over.acquire()
 
 
-async def test_what_is_being_cleared_away_ends_with_the_lead(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_cleanup_is_cancelled_when_leadership_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
@@ -119,7 +119,7 @@ async def test_what_is_being_cleared_away_ends_with_the_lead(monkeypatch: pytest
 
 
 async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
-    """To look through a million files takes longer than what counts as short."""
+    """Scanning a million files takes longer than the threshold for a short pass."""
     monkeypatch.setattr("manager.volumes.mover.SHORT", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
@@ -153,7 +153,7 @@ async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.M
 
 
 async def test_backups_to_the_same_place_take_turns() -> None:
-    """Two that make a repository there at the same time spoil it."""
+    """Two backups that create the repository at the same time would corrupt it."""
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
     keeper = BackupScheduler(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
@@ -193,7 +193,7 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     assert most == 1
 
 
-async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_backups_continue_after_a_move_interrupted_one(monkeypatch: pytest.MonkeyPatch) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     keeper = BackupScheduler(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
@@ -219,7 +219,7 @@ async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest
         assert await begun.acquire()
 
 
-async def test_a_copy_that_has_no_place_is_told_of_until_it_has_one() -> None:
+async def test_a_replica_without_a_node_is_reported_until_it_has_one() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)

@@ -39,6 +39,6 @@ def test_events():
     ("node", "at", "use"),
     [("n1", 0, ""), ("n2", 5, "copy"), ("n3", 4, "former copy"), ("n3", 0, "not in use")],
 )
-def test_what_a_node_has_of_it(node, at, use):
+def test_the_label_for_a_nodes_copy_of_a_volume(node, at, use):
     there = Node(id=node, status=NodeStatus(state=NodeState.READY))
     assert Copy(volume="data", node=there, copied_at=at).use(DATA) == use

@@ -1,4 +1,4 @@
-"""The trash keeps the most valuable data within its limits, and gives way when the disk is short of space."""
+"""The trash keeps the most valuable data within its limits, and frees space when the disk is nearly full."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def trash_with(root, *names, free=lambda: 1 << 40):
     return store, trash
 
 
-def test_a_short_disk_takes_only_as_many_entries_as_it_needs(tmp_path):
+def test_low_disk_space_evicts_only_as_many_entries_as_needed(tmp_path):
     def free():
         return 0 if len(list((tmp_path / ".trash").iterdir())) > 1 else 1 << 40
 

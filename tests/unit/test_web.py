@@ -72,7 +72,8 @@ def _task(slot, state=TaskState.RUNNING, err=""):
 
 @asynccontextmanager
 async def looking(page):
-    """What a browser that looks knows: `await told(condition)` until it holds of that."""
+    """Follow the state stream as a browser does. `await told(condition)` waits until the received state meets the
+    condition."""
     async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
         known = {"objects": {}, "said": {}}
 
@@ -92,7 +93,7 @@ async def looking(page):
         yield told
 
 
-async def test_the_cluster_is_followed_for_who_was_invited_until_he_does_not_come(tmp_path, monkeypatch):
+async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_expires(tmp_path, monkeypatch):
     monkeypatch.setattr(state, "INVITED", 0.2)
     async with page_over(tmp_path, NODE, signed_in=False) as page:
         app, owner = page.http.server.app, page.auth.owner
@@ -112,7 +113,7 @@ async def test_the_cluster_is_followed_for_who_was_invited_until_he_does_not_com
         assert app[state.KEY].of(other).idle
 
 
-async def test_a_page_is_told_what_there_is_and_what_changes(tmp_path):
+async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
     async with page_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
         async with looking(page) as told:
             known = await told(lambda k: ("task", "t2") in k["objects"])
@@ -133,14 +134,14 @@ async def test_a_page_is_told_what_there_is_and_what_changes(tmp_path):
             await told(lambda k: k["objects"].get(("service", "s1"), {}).get("pending_delete", True))
 
 
-async def test_a_node_has_a_spec_though_nobody_said_anything_about_it(tmp_path):
+async def test_a_node_with_default_settings_still_has_a_spec(tmp_path):
     async with page_over(tmp_path, replace(NODE, spec=NodeSpec())) as page, looking(page) as told:
         known = await told(lambda k: ("node", "n1") in k["objects"])
         assert known["objects"]["node", "n1"]["spec"] == {}
         assert (await page("GET", "/api/objects/node/n1"))["spec"] == {}
 
 
-async def test_who_comes_later_sees_the_same(tmp_path):
+async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
     async with page_over(tmp_path, NODE, WEB, _task(1)) as page:
         async with looking(page) as first, looking(page) as second:
             one = await first(lambda k: ("task", "t1") in k["objects"])
@@ -148,7 +149,7 @@ async def test_who_comes_later_sees_the_same(tmp_path):
             assert one["objects"] == two["objects"]
 
 
-async def test_secrets_are_told_to_nobody(tmp_path):
+async def test_secret_values_are_never_sent(tmp_path):
     secret = Secret(id="x1", spec=SecretSpec(name="key", data=b"hunter2"))
     config = Config(id="c1", spec=ConfigSpec(name="site", data=b"listen 80;"))
     async with page_over(tmp_path, secret, config) as page, looking(page) as told:
@@ -196,7 +197,7 @@ async def test_services_are_changed(tmp_path, path, body, changed):
         ("GET", "/api/nothing", None, 404, "/api/nothing"),
     ],
 )
-async def test_what_cannot_be_is_refused_with_the_reason(tmp_path, method, path, body, status, said):
+async def test_invalid_actions_are_refused_with_the_reason(tmp_path, method, path, body, status, said):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
     async with page_over(tmp_path, NODE, WEB, volume) as page:
         before = page.manager.objects(lambda view: (list(view.services()), list(view.nodes())))
@@ -220,7 +221,7 @@ async def test_removing_a_node_warns_of_the_only_copy_of_a_volume(tmp_path):
         }
 
 
-async def test_networks_secrets_and_configs_come_and_go(tmp_path):
+async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
     async with page_over(tmp_path) as page:
         for kind in ("networks", "secrets", "configs"):
             made = await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"})
@@ -246,7 +247,7 @@ async def test_networks_secrets_and_configs_come_and_go(tmp_path):
         ),
     ],
 )
-def test_a_service_is_on_its_way_unless_something_went_wrong_whatever_things_are_called(tasks, going):
+def test_a_service_is_converging_unless_it_has_failed_regardless_of_names(tasks, going):
     service = slot_service(ServiceMode(replicas=1))
     found = health.of_service(service, tasks, assess(service, tasks, 160.0), Known())
     assert found.level == ("converging" if going else "unhealthy")

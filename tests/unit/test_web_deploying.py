@@ -31,7 +31,7 @@ def sent(text: str, **more: object) -> dict:
     return {"stack": "shop", "files": {"compose.yml": text}, **more}
 
 
-async def test_mistakes_stand_at_their_lines(tmp_path: Path) -> None:
+async def test_errors_are_reported_at_their_lines(tmp_path: Path) -> None:
     async with page_over(tmp_path) as page:
         found = await page(
             "POST",
@@ -47,7 +47,7 @@ async def test_mistakes_stand_at_their_lines(tmp_path: Path) -> None:
         assert (found["problems"][0]["line"], found["problems"][0]["column"]) == (2, 1)
 
 
-async def test_files_that_are_named_are_the_given_ones_or_missing(tmp_path: Path) -> None:
+async def test_referenced_files_come_from_the_upload_or_are_reported_missing(tmp_path: Path) -> None:
     secret = tmp_path / "secret.env"
     secret.write_text("A=of this machine")
     async with page_over(tmp_path) as page:
@@ -71,7 +71,7 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TOKEN", "of this process")
-    monkeypatch.setitem(sys.modules, "networkx", None)  # the server does without it
+    monkeypatch.setitem(sys.modules, "networkx", None)  # the server must work without importing it
     async with page_over(tmp_path, NODE) as page:
         text = "services: {a: {image: 'x:1', environment: ['A=$TOKEN', 'B=$PWD$HOME']}}"
         found = await page("POST", "/api/compose/plan", sent(text))
@@ -80,7 +80,7 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
         assert any("TOKEN" in each["text"] for each in found["warnings"])
 
 
-async def test_a_folder_beside_the_file_is_no_folder_of_the_nodes(tmp_path: Path) -> None:
+async def test_a_relative_bind_mount_is_refused(tmp_path: Path) -> None:
     async with page_over(tmp_path) as page:
         text = "services:\n  a:\n    image: x\n    volumes:\n      - /srv:/a\n      - ./site:/b\n      - ~/c:/c\n"
         found = await page("POST", "/api/compose/check", sent(text))
@@ -137,7 +137,7 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
             assert words in (await page("POST", "/api/compose/check", body, status=400))["error"]
 
 
-def test_nothing_of_the_made_up_folder_is_told() -> None:
+def test_the_virtual_project_directory_is_never_shown() -> None:
     found = deploying.load(deploying.Submission("s", "a/b.yml", {"a/b.yml": b"include: [../c.yml]"}))
     assert deploying.HERE.strip("/") not in str(found.serialized)
     assert found.serialized["missing"] == ["c.yml"]

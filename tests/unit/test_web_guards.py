@@ -11,7 +11,7 @@ from tests.unit.web_page import page_over
 from web import csrf
 
 
-async def test_a_token_lets_one_browser_in(tmp_path):
+async def test_a_token_signs_in_one_browser(tmp_path):
     async with page_over(tmp_path, signed_in=False) as page:
         assert (await page("GET", "/api/session", status=401))["auth"] == "token"
         token = page.auth.token()
@@ -34,7 +34,7 @@ async def test_a_new_token_replaces_the_one_before(tmp_path):
         await page("POST", "/api/session", {"token": former}, status=403)
 
 
-async def test_who_leaves_has_to_come_in_again(tmp_path):
+async def test_signing_out_ends_the_session(tmp_path):
     async with page_over(tmp_path) as page:
         jar = list(page.http.session.cookie_jar)
         await page("DELETE", "/api/session")
@@ -67,14 +67,14 @@ async def test_no_data_without_a_session(tmp_path):
         {"Sec_Fetch_Site": "same-site"},
     ],
 )
-async def test_another_page_changes_nothing(tmp_path, headers):
+async def test_a_cross_site_request_changes_nothing(tmp_path, headers):
     async with page_over(tmp_path) as page:
         await page("POST", "/api/networks", {"name": "mine"}, status=403, **headers)
         assert page.manager.objects(lambda view: list(view.networks())) == []
         await page("POST", "/api/networks", {"name": "mine"})
 
 
-async def test_another_page_reads_no_stream(tmp_path):
+async def test_a_cross_site_request_cannot_read_a_stream(tmp_path):
     async with page_over(tmp_path) as page:
         async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
             assert (await socket.receive_json())["anew"]
@@ -83,7 +83,7 @@ async def test_another_page_reads_no_stream(tmp_path):
                 await page.http.ws_connect("/api/state", origin=origin)
 
 
-async def test_nothing_of_others_runs_in_the_page(tmp_path):
+async def test_the_content_security_policy_allows_only_the_web_uis_own_code(tmp_path):
     async with page_over(tmp_path, signed_in=False) as page:
         for path in ("/", "/services/web", "/static/main.js", "/api/session", "/static/none.js"):
             async with page.http.get(path) as response:
@@ -96,7 +96,7 @@ async def test_nothing_of_others_runs_in_the_page(tmp_path):
         assert "<script>" not in text and "style=" not in text and "//" not in text.replace("<!doctype", "")
 
 
-async def test_only_the_pages_own_files_are_served(tmp_path):
+async def test_only_the_web_uis_own_files_are_served(tmp_path):
     async with page_over(tmp_path, signed_in=False) as page:
         for path in ("/static/..%2fapp.py", "/static/%2fetc%2fpasswd", "/static/app.py"):
             await page("GET", path, status=404)
@@ -106,6 +106,6 @@ async def test_only_the_pages_own_files_are_served(tmp_path):
             assert again.status == 304
 
 
-def test_the_page_on_loopback_has_loopbacks_names():
+def test_the_local_web_ui_accepts_only_loopback_host_names():
     assert all(map(csrf.here, ("localhost", "127.0.0.1", "::1")))
     assert not any(map(csrf.here, ("", "localhost.evil.example", "10.0.0.1")))

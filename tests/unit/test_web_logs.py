@@ -50,7 +50,7 @@ def texts(answer: dict) -> list[str]:
 
 
 async def all_of(page: Page, query: str) -> list[str]:
-    """Page by page back to the beginning."""
+    """Fetch the log page by page, back to its beginning."""
     found: list[str] = []
     before, asked = None, 0
     while True:
@@ -64,10 +64,10 @@ async def all_of(page: Page, query: str) -> list[str]:
             return found
 
 
-async def test_the_past_lacks_no_line_and_has_none_twice(
+async def test_paged_history_has_every_line_exactly_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One task writes bursts within one moment, one now and then, one hardly ever."""
+    """One task writes bursts with the same timestamp, one writes occasionally, and one hardly ever."""
     monkeypatch.setattr(logs, "PAGE", 60)
     rng = random.Random(5)
     lines, nanos = [], 0
@@ -97,7 +97,7 @@ async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path)
         assert answer["before"] is None
 
 
-async def test_a_browser_that_takes_nothing_in_holds_the_stream(
+async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(logs, "MOST_TOGETHER", 50)
@@ -118,7 +118,7 @@ async def test_a_browser_that_takes_nothing_in_holds_the_stream(
         assert found == [str(number) for number in range(1_500)]
 
 
-async def test_the_file_has_what_the_command_prints(tmp_path: Path) -> None:
+async def test_the_download_equals_the_commands_output(tmp_path: Path) -> None:
     lines = [line(1, 2_000, "a <b>"), line(2, 3_000, "b" * 9_000)]
     async with page_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines
@@ -128,7 +128,7 @@ async def test_the_file_has_what_the_command_prints(tmp_path: Path) -> None:
         assert "b" * 9_000 not in await page("GET", "/api/logs/file?of=web&find=A%20<")
 
 
-async def test_who_asks_for_nothing_that_is_there_hears_so(tmp_path: Path) -> None:
+async def test_an_unknown_source_or_invalid_time_is_an_error(tmp_path: Path) -> None:
     async with page_over(tmp_path, *OBJECTS) as page:
         assert (
             "no such task or service: wep (did you mean"

@@ -42,7 +42,7 @@ async def test_a_shell_is_a_terminal_in_a_running_task(tmp_path: Path) -> None:
         assert "quotation" in (await page("GET", "/api/shell/t1?command='", status=400))["error"]
 
 
-async def test_the_terminals_frame_may_be_framed_by_the_page_alone(tmp_path: Path) -> None:
+async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: Path) -> None:
     async with page_over(tmp_path, *OBJECTS) as page:
         async with page.http.get("/terminal") as response:
             policy = response.headers["Content-Security-Policy"]
@@ -54,7 +54,7 @@ async def test_the_terminals_frame_may_be_framed_by_the_page_alone(tmp_path: Pat
         assert "unsafe" not in policy
 
 
-async def test_the_terminal_comes_from_its_package_or_is_said_to_be_missing(
+async def test_the_terminal_library_is_served_from_its_package_or_reported_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with page_over(tmp_path, *OBJECTS) as page:

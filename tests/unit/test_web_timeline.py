@@ -88,13 +88,13 @@ def states(*found: TaskStatus) -> list[Task]:
         ),
     ],
 )
-def test_changes_in_words(objects: list, said: list[str | None]) -> None:
+def test_changes_are_described_in_text(objects: list, said: list[str | None]) -> None:
     narrator = EventFormatter()
     events = [event("update" if number else "create", obj) for number, obj in enumerate(objects)]
     assert [told and told["said"] for told in map(narrator.tell, events)] == said
 
 
-async def test_the_past_comes_first_and_then_what_happens(tmp_path: Path) -> None:
+async def test_past_events_come_first_and_then_live_ones(tmp_path: Path) -> None:
     async with page_over(tmp_path, NODE) as page:
         await page("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": FILE}, "resolve": False})
         async with page.http.ws_connect("/api/events", headers={"Origin": page.origin}) as socket:

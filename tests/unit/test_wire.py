@@ -1,5 +1,5 @@
-"""The codec and the contract: everything round-trips, the committed .proto says what the dataclasses say, and what a
-newer or older version wrote is read."""
+"""The protobuf codec and the API contract: every message round-trips, the committed .proto matches the dataclasses, and
+data from newer and older versions can be read."""
 
 from __future__ import annotations
 
@@ -51,11 +51,11 @@ NEVER_EMPTY = {(ClusterSpec, "default_address_pool")}
 """Lists whose default is not empty; an empty one is read as the default, and validation refuses it."""
 WORDS = ("", "a", "web", "\u00fc\u6f22", "x y", "0")
 
-# Any: what is made here is of every type of the contract.
+# Typed as Any, because these functions create values of every type in the contract.
 
 
 def make(hint: Any, chance: random.Random, depth: int = 0) -> Any:
-    """Any value of a type of the contract."""
+    """Return an arbitrary value of one of the contract's types."""
     origin, inner = get_origin(hint), get_args(hint)
     if origin in (typing.Union, types.UnionType):
         rest = [h for h in inner if h is not type(None)]
@@ -98,7 +98,7 @@ def instance(cls: type, chance: random.Random, depth: int = 0) -> Any:
 
 @settings(max_examples=8, deadline=None)
 @given(seed=st.integers(0, 2**32))
-def test_every_class_of_the_contract_comes_back_as_it_was(seed: int) -> None:
+def test_every_class_of_the_contract_round_trips(seed: int) -> None:
     chance = random.Random(seed)
     for cls in CLASSES:
         obj = instance(cls, chance)
@@ -106,7 +106,7 @@ def test_every_class_of_the_contract_comes_back_as_it_was(seed: int) -> None:
 
 
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
-def test_nothing_on_the_wire_is_every_default(cls: type) -> None:
+def test_an_empty_message_decodes_to_all_defaults(cls: type) -> None:
     found = wire.from_bytes(cls, b"")
     for field in own_fields(cls):
         default = wire._default(field)  # pyright: ignore[reportPrivateUsage]
@@ -118,7 +118,8 @@ def test_nothing_on_the_wire_is_every_default(cls: type) -> None:
 
 
 def test_no_field_has_a_default_that_hides_a_value() -> None:
-    """An empty list, or None, cannot be told from the default where that is another: such a field must not be."""
+    """On the wire, an empty list or None looks like an absent field. No field may therefore have a different
+    default."""
     for cls in CLASSES:
         for field, dc in zip(wire.fields_of(cls), own_fields(cls), strict=True):
             default = wire._default(dc)  # pyright: ignore[reportPrivateUsage]
@@ -128,12 +129,12 @@ def test_no_field_has_a_default_that_hides_a_value() -> None:
 
 
 @pytest.mark.parametrize("name", ["objects", "api"])
-def test_the_committed_proto_is_the_dataclasses(name: str) -> None:
+def test_the_committed_proto_matches_the_dataclasses(name: str) -> None:
     path = ROOT / f"proto/pyswarm/v1/{name}.proto"
     assert generate.render(name, path.read_text()) == path.read_text(), "run `make proto`"
 
 
-def test_the_compiled_messages_are_the_dataclasses() -> None:
+def test_the_compiled_messages_match_the_dataclasses() -> None:
     for cls in CLASSES:
         module = objects_pb2 if hasattr(objects_pb2, cls.__name__) else api_pb2
         fields = getattr(module, cls.__name__).DESCRIPTOR.fields_by_name
@@ -150,9 +151,9 @@ def numbers() -> dict[str, dict[str, int]]:
     }
 
 
-def test_a_field_keeps_its_number_for_ever() -> None:
-    """New fields are added to the golden file by PYTHONPATH=. python tests/unit/test_wire.py; no line of it may
-    change or go."""
+def test_a_field_keeps_its_number_permanently() -> None:
+    """To add new fields to the golden file, run `PYTHONPATH=. python tests/unit/test_wire.py`. Its existing lines must
+    never be changed or removed."""
     golden: dict[str, dict[str, int]] = json.loads(GOLDEN.read_text())
     now = numbers()
     for message, fields in golden.items():
@@ -190,8 +191,8 @@ def newer(message: Any, text: str) -> None:
     message.MergeFromString(b"\xfa\x3e" + bytes([len(text)]) + text.encode())  # field 1007, a string
 
 
-def test_what_a_newer_version_has_written_outlasts_a_change_by_this_one() -> None:
-    """An older manager that leads writes objects anew; at every depth, what it does not know stays in its place."""
+def test_fields_of_a_newer_version_survive_a_change_by_this_version() -> None:
+    """An older manager rewrites objects while it leads. Unknown fields must be preserved at every depth."""
     stored = objects_pb2.Service(id="x")
     stored.spec.name = "web"
     for target in ("/a", "/b"):
@@ -214,7 +215,7 @@ def test_what_a_newer_version_has_written_outlasts_a_change_by_this_one() -> Non
         assert wire.to_bytes(changed).count(text.encode()) == 1
 
 
-def test_every_message_of_the_contract_keeps_what_it_does_not_know() -> None:
+def test_every_message_of_the_contract_preserves_unknown_fields() -> None:
     for cls in CLASSES:
         assert issubclass(cls, Message), f"class {cls.__name__}(Message)"
 
@@ -225,7 +226,7 @@ def test_an_absent_list_is_not_an_empty_one() -> None:
         assert found.ingress == ingress
 
 
-def test_a_stored_object_has_the_stores_version_and_no_other() -> None:
+def test_a_stored_objects_version_comes_only_from_the_store() -> None:
     task = Task(id="t", meta=Meta(version=9, created_at=1.5))
     data = wire.encode(task)
     assert data == wire.encode(wire.with_version(task, 12))
@@ -233,12 +234,12 @@ def test_a_stored_object_has_the_stores_version_and_no_other() -> None:
     assert found == wire.with_version(task, 7)
 
 
-def test_an_empty_list_where_the_default_is_not_is_the_default() -> None:
+def test_an_empty_list_decodes_to_a_non_empty_default() -> None:
     cluster = Cluster(id="c", spec=ClusterSpec(default_address_pool=()))
     assert wire.from_bytes(Cluster, wire.to_bytes(cluster)).spec.default_address_pool == ("10.0.0.0/8",)
 
 
-def test_bytes_that_are_no_message_are_refused() -> None:
+def test_bytes_that_are_not_a_message_are_refused() -> None:
     with pytest.raises(DecodeError):
         wire.from_bytes(Task, b"\xff\xff\xff")
 
@@ -283,7 +284,7 @@ def test_tables_that_many_assignments_share_are_encoded_once(monkeypatch: pytest
         )
         assert wire.from_bytes(objects.Assignments, wire.to_bytes(sent)) == sent
     assert (encoded.count("NetworkChange"), encoded.count("IngressChange")) == (1, 1)
-    everything = objects.Assignments(networks=tables)  # more than are kept
+    everything = objects.Assignments(networks=tables)  # more tables than the cache holds
     assert wire.from_bytes(objects.Assignments, wire.to_bytes(everything)) == everything
     assert wire.from_bytes(objects.Assignments, wire.to_bytes(everything)) == everything
 
@@ -295,7 +296,7 @@ if __name__ == "__main__":
     GOLDEN.write_text(json.dumps(known, indent=1, sort_keys=True) + "\n")
 
 
-def test_of_a_list_asked_for_again_only_what_changed_is_read_anew() -> None:
+def test_a_repeated_list_decodes_only_the_changed_objects() -> None:
     chance = random.Random(5)
     services = [instance(Service, chance) for _ in range(3)]
     first = wire.from_bytes(api.ListResponse, wire.to_bytes(api.ListResponse(services=tuple(services))))
@@ -310,7 +311,7 @@ def test_of_a_list_asked_for_again_only_what_changed_is_read_anew() -> None:
     ]
 
 
-def test_objects_of_lists_that_are_not_asked_for_are_forgotten() -> None:
+def test_unused_objects_are_evicted_from_the_decode_cache() -> None:
     known, message = wire._Known(2), objects_pb2.Service  # pyright: ignore[reportPrivateUsage]
     first = known.read(Service, message(id="0"))
     for number in range(1, 4):
@@ -321,6 +322,6 @@ def test_objects_of_lists_that_are_not_asked_for_are_forgotten() -> None:
     assert known.read(Service, message(id="0")) is not first
 
 
-def test_what_looks_the_same_on_the_wire_stays_what_it_is() -> None:
+def test_objects_with_the_same_encoding_keep_their_types() -> None:
     same = api.ListResponse(secrets=(Secret(id="1"),), configs=(Config(id="1"),), volumes=(Volume(id="1"),))
     assert wire.from_bytes(api.ListResponse, wire.to_bytes(same)) == same

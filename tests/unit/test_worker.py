@@ -1,4 +1,5 @@
-"""The worker over a fake machine: tasks from assignment to end, stops, adoption after kill -9 and reboot."""
+"""The agent's worker on a fake machine: tasks from assignment to exit, stops, and adoption after kill -9 or a
+reboot."""
 
 from __future__ import annotations
 
@@ -86,7 +87,7 @@ class Bench:
 
     @asynccontextmanager
     async def agent(self) -> AsyncGenerator[Worker]:
-        """A fresh agent over the same machine; leaving it is like kill -9: nothing is put in order."""
+        """Run a new agent on the same machine. Leaving the block is like kill -9: nothing is cleaned up."""
         async with self.make() as worker:
             yield worker
 
@@ -183,7 +184,7 @@ async def test_a_read_only_container_cannot_write_its_hosts(bench: Bench) -> Non
         }
 
 
-async def test_a_container_for_a_client_starts_when_that_is_there(bench: Bench) -> None:
+async def test_a_container_that_awaits_a_client_starts_when_the_client_attaches(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(attach_first=True)))
         await bench.until(lambda: "t1" in bench.machine.containers)
@@ -192,7 +193,7 @@ async def test_a_container_for_a_client_starts_when_that_is_there(bench: Bench) 
         await bench.reaches("t1", S.RUNNING)
 
 
-async def test_a_container_whose_client_does_not_come_fails(bench: Bench) -> None:
+async def test_a_container_whose_client_never_attaches_fails(bench: Bench) -> None:
     bench.options = replace(bench.options, attach_timeout=0.02)
     async with bench.agent() as worker:
         await worker.apply(full(task(attach_first=True)))
@@ -211,7 +212,9 @@ async def test_a_job_completes(bench: Bench) -> None:
         assert not bench.machine.namespaces
 
 
-async def test_a_want_of_the_agents_own_fails_no_task(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_agent_that_runs_out_of_resources_fails_no_task(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
     bench.options = replace(bench.options, lack_pause=0.001)
     wants = dict.fromkeys(("wait", "probe", "delete"), 3)
 
@@ -245,7 +248,7 @@ async def test_a_crash_fails_with_its_code(bench: Bench) -> None:
         assert (status.exit_code, status.err) == (1, "task: non-zero exit (1)")
 
 
-async def test_an_oom_kill_is_told_apart(bench: Bench) -> None:
+async def test_an_oom_kill_is_reported_as_such(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
@@ -267,7 +270,7 @@ async def test_an_oom_kill_is_told_apart(bench: Bench) -> None:
         ({"secrets": (FileReference(source_id="x", source_name="pw"),)}, S.REJECTED, "secret pw"),
     ],
 )
-async def test_what_cannot_be_done_is_said(
+async def test_preparation_and_start_errors_are_reported(
     bench: Bench, changes: dict[str, Any], state: TaskState, reason: str
 ) -> None:
     async with bench.agent() as worker:
@@ -277,7 +280,7 @@ async def test_what_cannot_be_done_is_said(
         assert not bench.machine.namespaces
 
 
-async def test_an_assignment_broken_off_is_made_good_by_the_next(bench: Bench) -> None:
+async def test_an_interrupted_assignment_is_completed_by_the_next(bench: Bench) -> None:
     async with bench.agent() as worker:
         bench.machine.network_gate.clear()
         applied = asyncio.create_task(worker.apply(full(task())))
@@ -290,7 +293,7 @@ async def test_an_assignment_broken_off_is_made_good_by_the_next(bench: Bench) -
 
 
 @pytest.mark.parametrize("image", ["busybox", "nocommand"])
-async def test_a_held_task_has_its_container_made_and_waits(bench: Bench, image: str) -> None:
+async def test_a_held_task_creates_its_container_and_waits(bench: Bench, image: str) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(desired=S.READY, image=image)))
         await bench.reaches("t1", S.READY)
@@ -340,7 +343,7 @@ async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
         assert journal.index("kill t1 SIGTERM") < journal.index("kill t1 SIGKILL")
 
 
-async def test_a_stop_breaks_off_a_pull(bench: Bench) -> None:
+async def test_a_stop_cancels_a_pull(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(image="slow")))
         await bench.reaches("t1", S.PREPARING)
@@ -393,7 +396,7 @@ async def test_a_slow_pull_is_shown(bench: Bench) -> None:
         assert (await bench.reaches("t1", S.RUNNING)).message == "started"
 
 
-async def test_what_is_no_longer_assigned_is_stopped_and_forgotten(bench: Bench) -> None:
+async def test_an_unassigned_task_is_stopped_and_forgotten(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task("t1"), task("t2")))
         await bench.reaches("t1", S.RUNNING)
@@ -417,7 +420,7 @@ async def test_an_ended_task_is_forgotten_when_it_is_unassigned(bench: Bench) ->
         await bench.until(lambda: not worker.tasks() and not bench.machine.layers)
 
 
-async def test_who_removed_a_task_hears_when_nothing_is_left_of_it(bench: Bench) -> None:
+async def test_waiting_for_a_removed_task_returns_when_it_is_cleaned_up(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(), task("t2")))
         await bench.reaches("t1", S.RUNNING)
@@ -536,7 +539,7 @@ async def test_another_tasks_network_is_shared(bench: Bench) -> None:
         assert (launch.netns, launch.hostname) == (None, "host1")
 
 
-async def test_a_container_ends_with_the_one_whose_network_it_shares(bench: Bench) -> None:
+async def test_a_container_stops_with_the_container_whose_network_it_shares(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task("t1")))
         await bench.reaches("t1", S.RUNNING)
@@ -576,7 +579,7 @@ async def test_drains_only_when_other_nodes_send_to_it(bench: Bench, other: str,
         await bench.reaches("t1", S.SHUTDOWN)
 
 
-async def test_stops_once_nobody_sends_to_it_and_nobody_waits_for_it(bench: Bench) -> None:
+async def test_a_task_stops_once_it_is_released_and_has_no_clients(bench: Bench) -> None:
     bench.options = WorkerOptions(drain_delay=DEADLINE, lookup_time=0.01)
     attached = replace(task(), networks=(NetworkAttachment(network_id="net"),))
     async with bench.agent() as worker:
@@ -618,7 +621,7 @@ async def test_remove_all_leaves_nothing(bench: Bench) -> None:
 # ------------------------------------------------------------------------------------ adoption
 
 
-async def test_a_successor_adopts_what_runs_and_reaps_what_ended(bench: Bench) -> None:
+async def test_a_new_agent_adopts_running_containers_and_reaps_exited_ones(bench: Bench) -> None:
     secret = Secret(id="x", spec=SecretSpec(name="pw", data=b"geheim"))
     async with bench.agent() as worker:
         await worker.apply(full(task("t1"), task("t2"), task("t3", desired=S.READY), secrets=(secret,)))
@@ -649,7 +652,7 @@ async def test_no_secret_is_written_to_the_state_directory(bench: Bench) -> None
         assert not path.is_file() or b"geheim" not in path.read_bytes()
 
 
-async def test_after_a_reboot_what_ran_has_failed_and_is_not_run_again(bench: Bench) -> None:
+async def test_after_a_reboot_running_tasks_are_failed_and_not_run_again(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task("t1"), task("t2", image="job"), task("t3", desired=S.READY)))
         for task_id, state in (("t1", S.RUNNING), ("t2", S.COMPLETE), ("t3", S.READY)):
@@ -673,14 +676,14 @@ async def test_after_a_reboot_what_ran_has_failed_and_is_not_run_again(bench: Be
     assert bench.machine.started_in_all == {"t1": 1, "t2": 1}
 
 
-async def test_a_running_task_of_the_managers_without_a_container_has_failed(bench: Bench) -> None:
+async def test_a_task_recorded_as_running_without_a_container_has_failed(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(replace(task(), status=TaskStatus(state=S.RUNNING))))
         await bench.reaches("t1", S.FAILED)
     assert not bench.machine.started_in_all
 
 
-async def test_images_nobody_uses_are_let_go_and_the_network_is_repaired(bench: Bench) -> None:
+async def test_unused_images_are_unmounted_and_the_network_is_repaired(bench: Bench) -> None:
     bench.machine.mounted.add("of-a-former-agent")
     bench.options = replace(bench.options, resync_interval=0.02)
     async with bench.agent() as worker:
@@ -691,7 +694,7 @@ async def test_images_nobody_uses_are_let_go_and_the_network_is_repaired(bench: 
         await bench.until(lambda: bench.happened("repair"))
 
 
-async def test_an_image_that_came_and_went_between_two_looks_is_let_go(bench: Bench) -> None:
+async def test_an_image_used_only_between_two_checks_is_unmounted(bench: Bench) -> None:
     bench.machine.mounted.add("of-a-former-agent")
     bench.options = replace(bench.options, resync_interval=0.2)
     async with bench.agent() as worker:
@@ -718,7 +721,7 @@ async def test_damaged_records_are_survived(bench: Bench) -> None:
 
 @pytest.mark.parametrize("steps", range(1, 60, 3))
 async def test_killed_at_any_moment_nothing_runs_twice(bench: Bench, steps: int) -> None:
-    """The agent is cut off after a number of turns of the loop; its successor brings the task up."""
+    """The agent is killed after a given number of event loop iterations, and the next agent starts the task."""
     wanted = full(task("t1"), task("t2", image="job"))
     async with bench.agent() as worker:
         applied = asyncio.create_task(worker.apply(wanted))
@@ -733,7 +736,7 @@ async def test_killed_at_any_moment_nothing_runs_twice(bench: Bench, steps: int)
     assert bench.machine.started_in_all == {"t1": 1, "t2": 1}
 
 
-async def test_a_restart_stays_in_its_container(bench: Bench) -> None:
+async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
@@ -750,7 +753,7 @@ async def test_a_restart_stays_in_its_container(bench: Bench) -> None:
             await worker.restart("t1")
 
 
-async def test_a_container_says_nothing_before_the_time_of_its_start(bench: Bench, monkeypatch) -> None:
+async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench, monkeypatch) -> None:
     """Testcontainers reads the log since `StartedAt`."""
     start, first_words = FakeRuntime.start, []
 
@@ -766,7 +769,7 @@ async def test_a_container_says_nothing_before_the_time_of_its_start(bench: Benc
         assert first.started_at <= first_words[0] < bench.last("t1").started_at <= first_words[1]
 
 
-async def test_a_container_made_by_hand_follows_its_networks(bench: Bench) -> None:
+async def test_a_standalone_container_can_change_its_networks(bench: Bench) -> None:
     one, two = (NetworkAttachment(network_id=each) for each in ("one", "two"))
     made = replace(task(), layer="c1", networks=(one,))
     async with bench.agent() as worker:
@@ -783,7 +786,7 @@ async def test_a_container_made_by_hand_follows_its_networks(bench: Bench) -> No
         assert worker.run_of("c1") == ""
 
 
-async def test_a_stop_during_a_restart_comes_after_it(bench: Bench) -> None:
+async def test_a_stop_during_a_restart_waits_for_the_restart(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
         await bench.reaches("t1", S.RUNNING)
@@ -797,7 +800,7 @@ async def test_a_stop_during_a_restart_comes_after_it(bench: Bench) -> None:
         assert bench.machine.journal.count("start t1") == 2
 
 
-async def test_a_restart_of_what_ends_by_itself_meanwhile_is_refused_or_done(bench: Bench) -> None:
+async def test_a_restart_that_races_with_an_exit_is_refused_or_completed(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
@@ -808,10 +811,10 @@ async def test_a_restart_of_what_ends_by_itself_meanwhile_is_refused_or_done(ben
         assert (await bench.reaches("t1", S.FAILED)).exit_code == 1
 
 
-async def test_a_pause_is_whole_though_nobody_waits_for_it_any_more(
+async def test_a_pause_completes_even_if_its_caller_is_cancelled(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else the container stands still, and nobody knows of it."""
+    """Otherwise the container would be paused without its status showing it."""
     frozen, go_on = asyncio.Event(), asyncio.Event()
 
     async def slow(runtime: FakeRuntime, task_id: str, paused: bool) -> None:
@@ -832,7 +835,7 @@ async def test_a_pause_is_whole_though_nobody_waits_for_it_any_more(
         assert bench.last("t1").paused
 
 
-async def test_a_paused_container_is_not_asked_for_its_health_and_goes_on_before_it_is_stopped(
+async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stopped(
     bench: Bench,
 ) -> None:
     check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=1)

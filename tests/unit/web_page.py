@@ -21,7 +21,8 @@ from web.auth import TokenAuth
 
 @dataclass
 class Page:
-    """`await page("GET", "/api/session")` is the answer's JSON; an error fails the test unless `status` expects it."""
+    """`await page("GET", "/api/session")` returns the response's JSON. An error fails the test unless `status` expects
+    it."""
 
     manager: CliManager
     http: TestClient[Any, Any]
@@ -34,7 +35,8 @@ class Page:
     async def __call__(
         self, method: str, path: str, body: object = None, status: int = 0, **headers: str
     ) -> Any:
-        """Headers as keywords: `Sec_Fetch_Site="cross-site"`. Origin is the page's own unless it is given."""
+        """Send a request. Pass headers as keywords: `Sec_Fetch_Site="cross-site"`. Origin defaults to the web UI's
+        own."""
         sent = {"Origin": self.origin} | {name.replace("_", "-"): value for name, value in headers.items()}
         sent = {name: value for name, value in sent.items() if value}
         async with self.http.request(method, path, json=body, headers=sent) as response:
@@ -48,7 +50,7 @@ class Page:
 async def page_over(
     directory: Path, *objects: Object, live: bool = False, signed_in: bool = True
 ) -> AsyncGenerator[Page]:
-    """The web UI of a manager that has `objects`; `live` runs its reconcilers too."""
+    """Serve the web UI of a manager that stores `objects`. With `live`, its reconcilers run too."""
     with CliManager(directory, live=live, objects=objects) as manager:
         async with Client.local(directory / "pyswarm.sock") as client:
             auth = TokenAuth(client, "ann")
