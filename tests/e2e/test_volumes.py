@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
+from pyswarm.objects import NodeState
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import WEB, LabCluster, web_context
 from tests.e2e.postgres import add_libraries
+from tests.e2e.protected_stack import ProtectedStack
 
 pytestmark = [pytest.mark.root, pytest.mark.e2e]
 
@@ -68,42 +71,35 @@ def test_data_go_where_their_service_goes(swarm: LabCluster, tmp_path: Path) -> 
         swarm.cli("node", "update", "--availability", "active", other)
 
 
-PAIR = """
-services:
-  db:
-    image: {image}
-    stop_grace_period: 1s
-    command: sleep 1000000
-    volumes: [data:/data, wal:/wal]
-    deploy: {{placement: {{constraints: [node.role==worker]}}}}
-volumes:
-  data: &protected
-    x-pyswarm: {{copies: 2, every: 10s, backup: {{to: {repository}, secret: pair-backups, keep: {{last: 2}}}}}}
-  wal: *protected
-"""
-
-
 @pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed")
 def test_two_volumes_are_replicated_backed_up_and_restored_together(
     swarm: LabCluster, tmp_path: Path
 ) -> None:
-    (tmp_path / "secret").write_text("RESTIC_PASSWORD=secret\n")
-    (tmp_path / "compose.yml").write_text(PAIR.format(image=WEB, repository=tmp_path / "backups"))
-    swarm.cli("secret", "create", "pair-backups", str(tmp_path / "secret"))
-    swarm.cli("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "pair")
-    try:
-        swarm.wait_running("pair_db", 1)
-        swarm.cli("exec", "pair_db.1", "sh", "-c", "echo saved | tee /data/f /wal/f")
-        until(lambda: swarm.cli("volume", "ls").count("(copy)") == 2, "both volumes have a replica")
-        _, snapshot = swarm.cli("volume", "backup", "pair_data").split()
-        assert swarm.cli("volume", "backups", "-q", "pair_data").split() == [snapshot]
-        assert "the content matches" in swarm.cli("volume", "verify", "pair_wal")
-        swarm.cli("exec", "pair_db.1", "sh", "-c", "echo spoiled | tee /data/f /wal/f")
-        swarm.cli("volume", "restore", "--snapshot", snapshot, "pair_data")
-        swarm.wait_running("pair_db", 1)
-        assert swarm.cli("exec", "pair_db.1", "cat", "/data/f", "/wal/f") == "saved\nsaved\n"
-    finally:
-        swarm.cli("stack", "rm", "pair")
+    stack = ProtectedStack(swarm, tmp_path)
+    (home,) = swarm.where(swarm.running("app_db"))
+    other = {"w1": "w2", "w2": "w1"}[home]
+    stack.write("saved")
+    stack.wait_for_replicas()
+    _, snapshot = swarm.cli("volume", "backup", "app_data").split()
+    assert swarm.cli("volume", "backups", "-q", "app_data").split() == [snapshot]
+    assert "the content matches" in swarm.cli("volume", "verify", "app_wal")
+    stack.write("spoiled")
+    swarm.cli("volume", "restore", "--snapshot", snapshot, "app_data")
+    stack.check(home, "saved")
+
+    # Once the home node is lost, the replica is the only copy of what was written since the backup.
+    stack.write("newest")
+    stack.wait_for_replicas(newer_than=time.time())
+    swarm.lab.machine(home).kill()
+    swarm.wait_node(home, NodeState.DOWN)
+    swarm.cli("volume", "restore", "--node", other, "app_data")
+    stack.check(other, "saved")
+    kept = swarm.lab.machine(other).state.glob("agent/volumes/app_*.kept-*/_data/f")
+    assert [file.read_text() for file in kept] == ["newest\n"] * 2
+
+    swarm.cli("stack", "rm", "app")
+    swarm.lab.machine(home).start()
+    swarm.wait_node(home, NodeState.READY)
 
 
 def _copies(swarm: LabCluster) -> list[str]:
