@@ -1,4 +1,4 @@
-"""Fixtures for tests with real containers: a root file system of busybox, the runtime over a scratch directory."""
+"""Fixtures for tests with real containers: a busybox root file system, and the runtime in a scratch directory."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _APPLETS = (
 
 @pytest.fixture
 def scratch() -> Iterator[Path]:
-    """A directory of ours on a tmpfs; empty of mounts and gone afterwards."""
+    """A scratch directory on a tmpfs. Afterwards it is unmounted and removed."""
     directory = Path(tempfile.mkdtemp(prefix="psrt-", dir="/dev/shm"))
     yield directory
     shutil.rmtree(directory)
@@ -38,7 +38,7 @@ def scratch() -> Iterator[Path]:
 
 @pytest.fixture
 def rootfs(scratch: Path) -> Path:
-    """A root file system of busybox alone."""
+    """A root file system that contains only busybox."""
     if not BUSYBOX.exists():
         pytest.fail("busybox is not installed: apt-get install busybox-static")
     root = scratch / "rootfs"
@@ -60,7 +60,8 @@ def paths(scratch: Path) -> Paths:
 
 @pytest.fixture
 async def runtime(paths: Paths) -> AsyncIterator[Conmon]:
-    """The runtime; whatever it has left when a test ends is removed, and must then be gone."""
+    """The runtime. When the test ends, its remaining containers are removed, and the fixture checks that none is
+    left."""
     runtime = Conmon(paths)
     yield runtime
     for task_id in await runtime.known():
@@ -71,7 +72,7 @@ async def runtime(paths: Paths) -> AsyncIterator[Conmon]:
 
 
 class Make:
-    """Makes tasks' launches on one root file system."""
+    """Creates `Launch` objects for tasks that share one root file system."""
 
     def __init__(self, rootfs: Path, paths: Paths) -> None:
         self.rootfs, self.paths, self.serial = rootfs, paths, 0
@@ -107,7 +108,7 @@ def make(rootfs: Path, paths: Paths) -> Make:
 
 
 async def run(runtime: Conmon, launch: Launch) -> str:
-    """Create and start; returns the task id."""
+    """Create and start a container, and return its task id."""
     await runtime.create(launch)
     await runtime.start(launch.task.id)
     return launch.task.id
@@ -119,7 +120,7 @@ async def ended(runtime: Conmon, task_id: str) -> Exit:
 
 
 async def output(runtime: Conmon, paths: Paths, launch: Launch) -> str:
-    """Run to the end; what it printed."""
+    """Run a container until it exits, and return its output."""
     task_id = await run(runtime, launch)
     await ended(runtime, task_id)
     return await printed(paths, task_id)

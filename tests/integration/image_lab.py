@@ -1,4 +1,4 @@
-"""Fixtures for tests with real images: scratch paths on a tmpfs of ours, a store, a registry of our own."""
+"""Fixtures for tests with real images: scratch paths on a private tmpfs, an image store, and a local registry."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Lab:
 
 @pytest.fixture
 def lab() -> Generator[Lab]:
-    """Empty paths; afterwards nothing of ours is mounted and the directory is gone."""
+    """Empty scratch paths. Afterwards everything is unmounted and the directory is removed."""
     directory = Path(tempfile.mkdtemp(prefix="psimg-", dir="/var/tmp"))
     lab = Lab(directory, Paths(state=directory / "state", run=directory / "run"))
     tmpfs.ensure(lab.paths.run)
@@ -76,7 +76,7 @@ def lab() -> Generator[Lab]:
 
 @pytest.fixture
 async def images(lab: Lab) -> AsyncGenerator[Images]:
-    """A store; unmounted and removed afterwards."""
+    """An image store, which is unmounted and removed afterwards."""
     images = Images(lab.paths)
     yield images
     await images.stop(remove=True)
@@ -108,7 +108,7 @@ def _free_port() -> int:
 
 @pytest.fixture
 def registry(tmp_path: Path) -> Generator[LocalRegistry]:
-    """A registry that takes everything from everybody."""
+    """A registry without authentication."""
     yield from _serve(tmp_path, "")
 
 
@@ -149,6 +149,6 @@ def _wait_for(port: int, process: subprocess.Popen[bytes]) -> None:
 
 @pytest.fixture
 def locked_registry(tmp_path: Path) -> Generator[LocalRegistry]:
-    """A registry that wants a login: alice, whose password is wonderland."""
+    """A registry that requires a login: the user alice with the password wonderland."""
     (tmp_path / "users").write_text(PASSWORD_FILE)
     yield from _serve(tmp_path, f"auth:\n  htpasswd:\n    realm: test\n    path: {tmp_path}/users\n")

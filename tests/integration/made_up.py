@@ -96,7 +96,7 @@ def _service(
     updating: bool = False,
     mounts: Sequence[Mount] = (),
 ) -> Sequence[Object]:
-    """A service and its tasks; the first one lacks a place, if anything."""
+    """Return a service and its tasks. If a task cannot be placed, it is the first one."""
     stack = name.partition("_")[0]
     ports = (PortConfig(target_port=80, published_port=port),) if port else ()
     spec = TaskSpec(

@@ -1,5 +1,5 @@
-"""Machines for the network tests: network namespaces on one switch, an agent's process in each, and sockets
-opened inside any of them. Everything lies under one directory and goes with `Lab.close`."""
+"""Simulated machines for the network tests: network namespaces on one switch, each with an agent process. Tests can
+open sockets inside any of them. All files are in one directory, and `Lab.close` removes everything."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ from pyswarm.specs import (
 T = TypeVar("T")
 OUTSIDE = "10.77.0.9"
 HERE6, OUTSIDE6 = "2001:db8:77::1", "2001:db8:77::9"
-"""For the first machine and the outside, where a test wants IPv6 between them (`have_address6`)."""
+"""IPv6 addresses of the first machine and the outside client, for tests that need them (see `have_address6`)."""
 ROOT = Path(__file__).parents[2]
 
 
@@ -64,10 +64,10 @@ class Machine:
         self.prefix, self.port = "pst", 4789
         self.process: subprocess.Popen[bytes] | None = None
         self.programs = os.environ["PATH"]
-        """Where its agent finds those that it runs."""
+        """The PATH in which the machine's agent looks for programs."""
 
     async def start(self, *, ready: bool = True) -> None:
-        """The agent's process; `ready` also starts its network."""
+        """Start the agent's process. With `ready`, also start its network."""
         await asyncio.to_thread(self._spawn)
         if ready:
             await self.call("start")
@@ -99,7 +99,7 @@ class Machine:
         return answer
 
     def kill(self) -> None:
-        """kill -9 of the agent."""
+        """Kill the agent with SIGKILL."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()
@@ -169,7 +169,8 @@ def _switch_socket() -> netlink.Socket:
 
 
 def _plug(switch: netlink.Socket, name: str, addr: str) -> None:
-    """In the machine's namespace: eth0 on the switch, loopback, a default route to nowhere."""
+    """Set up the machine's namespace: eth0 on the switch, loopback, and a default route to a gateway that does not
+    exist."""
     descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
     try:
         switch.run(
@@ -196,10 +197,10 @@ def _plug(switch: netlink.Socket, name: str, addr: str) -> None:
 
 
 class Echo:
-    """A TCP and UDP server that answers `NAME CLIENT`, as in a container's log."""
+    """A TCP and UDP server that replies with its name and the client's address: `NAME CLIENT`."""
 
     def __init__(self, name: str, port: int = 80, host: str = "0.0.0.0") -> None:
-        """Made inside the namespace that it serves."""
+        """Create the server inside the namespace that it should listen in."""
         self.name = name
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self.tcp = socket.create_server((host, port), family=family, backlog=256)
@@ -247,13 +248,13 @@ class Echo:
 
 
 def have_address6(address: str) -> None:
-    """Give it to the link by which machines and the outside reach each other, from inside of one."""
+    """Add the IPv6 address to the link between the machines and the outside. Call this inside a namespace."""
     with contextlib.closing(netlink.Socket()) as route:
         route.run([route_messages.address(2, f"{address}/64")])
 
 
 def tcp(address: str, port: int = 80, timeout: float = 3.0) -> str:
-    """What an Echo says: `NAME CLIENT`. Call inside a namespace."""
+    """Connect to an Echo and return its reply, `NAME CLIENT`. Call this inside a namespace."""
     with socket.create_connection((address, port), timeout=timeout) as connection:
         return connection.recv(1000).decode().strip()
 
@@ -279,7 +280,8 @@ def until(check: Callable[[], bool], seconds: float = 30.0) -> None:
 
 @dataclass
 class Net:
-    """A network under construction: machines, tasks and services are added, `table` is what agents get."""
+    """Builds a test network. Add machines, tasks and services; `table` returns the network table that agents
+    receive."""
 
     id: str
     vni: int
@@ -352,7 +354,7 @@ class Net:
         return address
 
     def member6(self, task_id: str, number: int) -> None:
-        """The IPv6 address of a task that has an IPv4 one."""
+        """Return the IPv6 address that corresponds to a task's IPv4 address."""
         address = f"{self.subnet6.partition('/')[0]}{number:x}"
         self.members = [replace(m, address6=address) if m.task_id == task_id else m for m in self.members]
 
@@ -360,7 +362,7 @@ class Net:
         self.members = [replace(m, healthy=healthy) if m.task_id == task_id else m for m in self.members]
 
     def lose(self, task_id: str) -> None:
-        """The task's node is down."""
+        """Mark the task's node as down."""
         self.members = [
             replace(m, healthy=False, lost=True) if m.task_id == task_id else m for m in self.members
         ]

@@ -1,5 +1,5 @@
-"""A process that is one machine's agent, for the network tests: runs a NetworkManager in the namespace it was
-started in, and does what it reads from its standard input (pickled calls, answered in order)."""
+"""The agent process of one machine in the network tests. It runs a NetworkManager in the namespace that it was started
+in, reads pickled calls from its standard input, and answers them in order."""
 
 from __future__ import annotations
 

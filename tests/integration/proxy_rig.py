@@ -184,7 +184,7 @@ class Rig:
         return response
 
     async def seen(self, address: str, **options) -> dict:
-        """Return what the task says about a request."""
+        """Send a request, and return the task's description of it."""
         response = await self.fetch(address, **options)
         assert response.status == 200, await response.text()
         return await response.json()

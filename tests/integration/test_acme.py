@@ -40,7 +40,7 @@ _CLONE_NEWNET = 0x40000000
 
 @pytest.fixture(autouse=True)
 def no_route_out(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
-    """Move this thread, and so the threads and processes that it starts, to a new network namespace."""
+    """Move this thread to a new network namespace. Threads and processes that it starts inherit the namespace."""
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     libc = ctypes.CDLL(None)
@@ -166,7 +166,7 @@ async def test_the_ca_is_not_asked_to_validate_while_no_proxy_answers(ca: Pebble
     assert (failed.failures, ca.count("Attempting to validate")) == (0, 0)
 
 
-async def test_a_ca_that_is_away_untrusted_or_refusing(tmp_path: Path) -> None:
+async def test_a_ca_that_is_down_untrusted_or_refusing(tmp_path: Path) -> None:
     with pebble(tmp_path, settings={"domainBlocklist": [HOST]}) as ca:
         async with leading(cluster(settings(ca)), site(HOST)) as leader:
             refused = (await leader.settled(HOST)).reason
@@ -210,7 +210,7 @@ async def test_a_wildcard_is_proved_through_the_dns_command(ca: Pebble, tmp_path
     ]
 
 
-async def test_the_ca_brings_a_renewal_forward_and_its_rate_limit_is_respected() -> None:
+async def test_the_cas_early_renewal_request_and_rate_limit_are_respected() -> None:
     base, now, orders = "http://127.0.0.1:14000", time.time(), []
 
     async def scripted(request: web.BaseRequest) -> web.Response:

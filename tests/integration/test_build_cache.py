@@ -22,7 +22,7 @@ SHELL = "FROM scratch\nCOPY busybox /bin/sh\n"
 
 @pytest.fixture
 def given(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The steps that buildah has been given, without FROM; and the names of its other commands."""
+    """Record the steps passed to buildah, without FROM, and the names of its other commands."""
     steps: list[str] = []
     run = Buildah.run
 

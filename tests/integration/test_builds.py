@@ -44,7 +44,7 @@ async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
 
 
 @pytest.mark.parametrize("title", CASES)
-async def test_the_image_is_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
+async def test_the_image_equals_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
     case, recorded = CASES[title], iter(json.loads(RECORDED.read_text())[title])
     await _provide_base(lab, images, base_archive)
     differences: list[str] = []

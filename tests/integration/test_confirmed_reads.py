@@ -23,7 +23,7 @@ from tests.store_contract import task, within
 
 pytestmark = pytest.mark.root
 LONG = 60.0
-"""Seconds of a lease that is not to run out by itself."""
+"""A lease duration, in seconds, that does not expire during a test."""
 
 
 @pytest.fixture
@@ -64,7 +64,7 @@ async def at_once(candidate: str) -> None:
 
 
 async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) -> None:
-    """Its lease was ended by another one, and nothing has told it yet: as after it was held up."""
+    """Another manager has revoked its lease, and it has not noticed yet. This happens after a leader was paused."""
     async with store.campaign("first", LONG) as first, controlling(store, first) as controller:
         assert await controller.read_latest(lambda view: view.get(Task, "t1")) is None
         async with store.campaign("second", LONG, until_gone=at_once) as second:
@@ -88,7 +88,7 @@ async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) ->
         (Node(id="b", manager_status=ManagerStatus()), True, True),  # demoted
     ],
 )
-async def test_only_the_only_manager_reads_without_asking(store, other, one_member, asks) -> None:
+async def test_only_a_sole_manager_reads_without_confirmation(store, other, one_member, asks) -> None:
     async with store.campaign("first", LONG) as first:
         await store.commit([Put(Node(id="a", role="manager")), Put(other)], first.fence)
         assert first.one_member()
@@ -98,7 +98,7 @@ async def test_only_the_only_manager_reads_without_asking(store, other, one_memb
             assert first.confirm.called == asks
 
 
-async def test_those_who_ask_together_share_a_question_that_is_put_after_they_have_asked(
+async def test_concurrent_readers_share_a_confirmation_that_starts_after_their_requests(
     store: EtcdStore,
 ) -> None:
     async with store.campaign("first", LONG) as first:
@@ -108,7 +108,7 @@ async def test_those_who_ask_together_share_a_question_that_is_put_after_they_ha
             assert all(isinstance(answer, Deposed) for answer in answers)
 
 
-async def test_the_lead_of_one_that_is_gone_is_taken_before_its_lease_ends(store: EtcdStore) -> None:
+async def test_a_dead_leader_is_replaced_before_its_lease_expires(store: EtcdStore) -> None:
     async with store.campaign("first", LONG) as first:
         with suppress(TimeoutError):
             async with asyncio.timeout(0.5), store.campaign("second", LONG, until_gone=never):

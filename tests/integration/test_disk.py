@@ -26,13 +26,13 @@ def overlay(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", merged], check=True)
 
 
-def test_a_disk_that_can_is_left_as_it_was(tmp_path: Path) -> None:
+def test_checking_a_suitable_disk_leaves_it_unchanged(tmp_path: Path) -> None:
     check_layers(tmp_path / "not" / "yet" / "there")
     assert list(tmp_path.iterdir()) == []
     assert str(tmp_path) not in Path("/proc/self/mounts").read_text()
 
 
-def test_an_overlay_over_an_overlay_is_refused_before_anything_is_made(overlay: Path) -> None:
+def test_an_overlay_on_an_overlay_is_refused_before_anything_is_created(overlay: Path) -> None:
     with pytest.raises(Fatal, match=r"it is on overlayfs.*--state-dir"):
         check_layers(overlay / "state")
     assert list(overlay.iterdir()) == []

@@ -80,7 +80,7 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
 WRITER = {"Names": ["/db"], "Mounts": [{"Name": "data", "RW": True}]}
 
 
-async def test_the_last_pass_waits_for_docker_and_brings_its_changes(machine: Machine) -> None:
+async def test_the_last_pass_waits_for_docker_to_stop_and_copies_its_changes(machine: Machine) -> None:
     machine.running = [WRITER]
     await machine.volumes.copy_in(ask.ImportDockerVolume(**machine.pair(), number="1"))
     (machine.theirs / "file").rename(machine.theirs / "renamed")

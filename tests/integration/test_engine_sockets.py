@@ -1,4 +1,5 @@
-"""The Engine API's listeners: admission by address and certificate, and clients that only hold a connection."""
+"""The Engine API's listeners: access control by address and certificate, and clients that only hold a connection
+open."""
 
 from __future__ import annotations
 
@@ -42,7 +43,7 @@ def certificate(directory: Path, subject: Subject) -> tuple[Path, Path]:
 
 @asynccontextmanager
 async def opened(directory: Path) -> AsyncGenerator[NodeConfig]:
-    """Sockets with addresses for far clients and for Prometheus."""
+    """Open the sockets, with addresses for remote clients and for Prometheus."""
     config = NodeConfig(
         node_id="m",
         cluster_id="c",
@@ -69,7 +70,7 @@ async def opened(directory: Path) -> AsyncGenerator[NodeConfig]:
     assert not config.docker_socket.exists()
 
 
-async def test_far_clients_show_a_certificate_of_a_context(tmp_path: Path) -> None:
+async def test_remote_clients_need_the_certificate_of_a_context(tmp_path: Path) -> None:
     async with opened(tmp_path) as config, aiohttp.ClientSession() as http:
 
         async def status(
@@ -87,7 +88,7 @@ async def test_far_clients_show_a_certificate_of_a_context(tmp_path: Path) -> No
         assert await status("manager") == 403
         with pytest.raises(aiohttp.ClientError):
             await status(None)
-        # A user's is held to the user's role.
+        # A user's certificate is limited to that user's role.
         assert await status("user", "eve") == 200
         assert await status("user", "eve", "POST", "secrets/create") == 403
         assert await status("user", "eve", "POST", "grpc") == 403
@@ -102,7 +103,7 @@ async def test_prometheus_has_an_address_of_its_own(tmp_path: Path) -> None:
 
 @asynccontextmanager
 async def served(directory: Path) -> AsyncGenerator[tuple[str, asyncio.Task[None]]]:
-    """The server without the manager that starts it: its socket, and its run."""
+    """Run the server without the manager that normally starts it. Yields its socket and its task."""
     path = directory / "docker.sock"
     config = NodeConfig(node_id="m", cluster_id="c", run_dir=str(directory))
     with CliManager(directory), listen(path, None) as listening:
@@ -114,7 +115,9 @@ async def served(directory: Path) -> AsyncGenerator[tuple[str, asyncio.Task[None
             await asyncio.wait([running])
 
 
-async def test_who_says_nothing_is_hung_up_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_idle_connection_without_a_request_is_closed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(main, "PATIENCE", 0.2)
     async with served(tmp_path) as (path, _):
         async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as http:
@@ -127,7 +130,9 @@ async def test_who_says_nothing_is_hung_up_on(tmp_path: Path, monkeypatch: pytes
                 assert not events.content.at_eof(), "a stream without events was taken for a silent client"
 
 
-async def test_the_server_ends_when_nobody_comes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_server_exits_when_it_has_no_clients(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(main, "IDLE", 0.2)
     async with served(tmp_path) as (path, running):
         async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as http:

@@ -1,4 +1,4 @@
-"""The manager's etcd child: started, watched, restarted, stopped; killed in every way; damaged data."""
+"""The manager's etcd child process: starting, monitoring, restarting and stopping it, kills, and damaged data."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.store_contract import task, within
 
 pytestmark = pytest.mark.root
 HANG = 20.0
-"""Seconds after which a test has hung; how long these things take is what benchmarks/store.py is for."""
+"""Seconds after which a test counts as hung. benchmarks/store.py measures how long these operations really take."""
 
 
 @pytest.fixture(scope="module")
@@ -97,7 +97,7 @@ async def test_killed_etcd_comes_back_with_its_data(member: Member) -> None:
         assert await read_ids(member) == ["t1", "t2"]
 
 
-async def test_writes_go_on_after_a_kill(member: Member) -> None:
+async def test_writes_resume_after_a_kill(member: Member) -> None:
     await member.start()
     store = member.store()
     version = await store.commit([Put(task("t1"))])
@@ -116,7 +116,7 @@ async def test_writes_go_on_after_a_kill(member: Member) -> None:
 
 
 async def test_leadership_is_kept_or_soon_regained_after_a_kill(member: Member) -> None:
-    """etcd may be back before the lease ran out; either way a fenced write works again."""
+    """etcd may be back before the lease has expired. In both cases, the leader can write again."""
     await member.start()
     store = member.store()
     start = time.monotonic()
@@ -129,14 +129,14 @@ async def test_leadership_is_kept_or_soon_regained_after_a_kill(member: Member) 
             try:
                 await store.commit([Put(task("t1"))], leadership.fence)
                 break
-            except Unavailable:  # Deposed is one
+            except Unavailable:  # Deposed is a subclass
                 assert time.monotonic() - start < HANG
     assert time.monotonic() - start < HANG
     await store.close()
 
 
 @pytest.mark.parametrize("patience", [[1.0], [600.0, 1.0]])
-async def test_leadership_is_lost_when_etcd_stands_still(member: Member, patience: list[float]) -> None:
+async def test_leadership_is_lost_when_etcd_is_paused(member: Member, patience: list[float]) -> None:
     await member.start()
     store = member.store()
     pid = member.process.pid
@@ -165,7 +165,7 @@ async def test_stop_leaves_nothing_and_start_finds_the_data(member: Member) -> N
     assert await read_ids(member) == ["t1", "t2"]
 
 
-async def test_stopped_signal_process_is_ended_too(member: Member) -> None:
+async def test_a_paused_etcd_can_be_stopped(member: Member) -> None:
     await member.start()
     pid = member.process.pid
     assert pid is not None
@@ -218,7 +218,7 @@ async def manager_process(member: Member) -> tuple[asyncio.subprocess.Process, i
 
 @contextlib.asynccontextmanager
 async def manager_running(member: Member) -> AsyncGenerator[tuple[asyncio.subprocess.Process, int], None]:
-    """A manager in a process of its own, and its etcd's id; neither is left behind."""
+    """Run a manager in a separate process, and yield it with its etcd's pid. Both are killed afterwards."""
     manager, pid = await manager_process(member)
     try:
         yield manager, pid
@@ -229,7 +229,7 @@ async def manager_running(member: Member) -> AsyncGenerator[tuple[asyncio.subpro
         await manager.wait()
 
 
-async def test_kill_of_the_manager_takes_etcd_along(member: Member) -> None:
+async def test_killing_the_manager_also_kills_etcd(member: Member) -> None:
     await member.start()
     await write_some(member)
     await member.stop()
@@ -256,7 +256,7 @@ async def test_next_manager_starts_at_once_after_a_kill(member: Member) -> None:
 
 
 async def test_orphan_is_ended_before_a_new_one_starts(member: Member) -> None:
-    """An etcd that outlived its manager (it cannot, but the kernel is not ours) holds the lock."""
+    """An etcd that outlived its manager still holds the lock. This should be impossible, but depends on the kernel."""
     await member.start()
     await write_some(member)
     pid = member.process.pid
@@ -264,7 +264,7 @@ async def test_orphan_is_ended_before_a_new_one_starts(member: Member) -> None:
     (member.config.directory / "pid").write_text(f"{pid} 999999999\n")
     member.process._stopping = True  # pyright: ignore[reportPrivateUsage] - its supervisor stands aside
     second = EtcdProcess(member.config, member.tls)
-    # The first manager's own hold on the lock ends with it.
+    # The first manager releases the lock when it exits.
     lock = member.process._lock  # pyright: ignore[reportPrivateUsage]
     assert lock is not None
     os.close(lock)
@@ -329,7 +329,7 @@ def remove_all(data: Path) -> None:
     "damage",
     [damage_log, damage_log_in_the_middle, damage_database, shorten_database, remove_log, remove_all],
 )
-async def test_damaged_data_is_fatal_and_names_the_way_out(
+async def test_damaged_data_is_fatal_and_the_error_names_a_fix(
     member: Member, damage: Callable[[Path], None]
 ) -> None:
     await member.start()
@@ -361,7 +361,7 @@ async def test_stop_at_any_moment_of_a_restart_leaves_nothing(member: Member) ->
         async with asyncio.timeout(5):
             while member.process.pid is not None:  # noqa: ASYNC110
                 await asyncio.sleep(0)
-        await asyncio.sleep(0.05 + turns * 0.0005)  # about when it is started again
+        await asyncio.sleep(0.05 + turns * 0.0005)  # roughly when etcd is restarted
         assert member.supervision is not None
         member.supervision.cancel()
         await member.stop()
@@ -376,7 +376,7 @@ async def test_cancelled_start_leaves_nothing(member: Member) -> None:
         starting.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await starting
-            await member.stop()  # it was faster
+            await member.stop()  # the start finished before the cancellation
         assert not etcds_on(member.config.directory)
 
 
@@ -398,7 +398,7 @@ async def test_bad_versions_are_refused_by_name(
         await find_etcd()
 
 
-async def test_only_managers_certificates_get_in(member: Member, root: KeyPair) -> None:
+async def test_only_manager_certificates_are_accepted(member: Member, root: KeyPair) -> None:
     await member.start()
     stranger = new_root()
     now = time.time()
@@ -469,7 +469,7 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
         leaders = store.leaders()
         assert await anext(leaders) == "one"
         following = asyncio.ensure_future(anext(leaders))
-        await asyncio.sleep(0.3)  # all of them are under way
+        await asyncio.sleep(0.3)  # lets all of them start
         member.process.update_tls(renewed)
         await client.configure(tls=renewed)
         await store.commit([Put(task("t3"))], leadership.fence)
@@ -482,7 +482,7 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
     await client.close()
 
 
-async def test_log_is_turned_over(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_log_is_rotated(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.raft.etcd_process.LOG_LIMIT", 1000)
     monkeypatch.setattr("manager.raft.etcd_process._STEADY", 0.05)
     member.config.directory.mkdir(parents=True)
@@ -494,7 +494,7 @@ async def test_log_is_turned_over(member: Member, monkeypatch: pytest.MonkeyPatc
     assert older.read_text().startswith("x" * 2000)
 
 
-async def test_full_store_says_so_and_recovers(tmp_path: Path, root: KeyPair) -> None:
+async def test_a_full_store_is_reported_and_recovers(tmp_path: Path, root: KeyPair) -> None:
     from manager.raft.membership import Membership
     from manager.store import Delete
     from pyswarm.objects import Config
@@ -506,7 +506,7 @@ async def test_full_store_says_so_and_recovers(tmp_path: Path, root: KeyPair) ->
         store = member.store()
         membership = Membership(store.client)
         with pytest.raises(Unavailable, match=r"disk quota .*free space automatically"):
-            for n in range(600):  # etcd knows its size when it writes its database: each second
+            for n in range(600):  # etcd updates its size when it writes its database, once a second
                 spec = ConfigSpec(name=f"c{n}", data=os.urandom(900_000))
                 await store.commit([Put(Config(id=f"c{n}", spec=spec))])
         assert list((await membership.alarms()).values()) == ["NOSPACE"]
@@ -538,7 +538,7 @@ async def test_no_process_is_left(member: Member) -> None:
 
 
 def etcds_on(directory: Path) -> list[bytes]:
-    """The command lines of processes that have to do with the directory."""
+    """Return the command lines of processes that mention the directory."""
     found: list[bytes] = []
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):

@@ -54,7 +54,7 @@ def test_a_lab_does_not_take_a_directory_with_files(tmp_path: Path) -> None:
     assert files(tmp_path) == ["notes.txt"]
 
 
-def test_a_tmpfs_of_the_systems_stays_mounted(tmp_path: Path) -> None:
+def test_a_tmpfs_that_the_system_mounted_stays_mounted(tmp_path: Path) -> None:
     subprocess.run(["mount", "-t", "tmpfs", "tmpfs", tmp_path], check=True)
     try:
         tmpfs.ensure(tmp_path)

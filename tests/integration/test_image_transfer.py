@@ -28,7 +28,7 @@ pytestmark = pytest.mark.root
 
 @asynccontextmanager
 async def another(lab: Lab, number: int, fetch: Fetch | None) -> AsyncGenerator[Images]:
-    """The store of another node, empty."""
+    """The empty image store of another node."""
     paths = type(lab.paths)(state=lab.directory / f"state{number}", run=lab.paths.run / f"node{number}")
     store = Images(paths)
     if fetch is not None:
@@ -80,7 +80,7 @@ async def test_an_image_of_a_registry_is_found_by_the_registrys_digest(
                     await fourth.ensure(gone, "never", "")
 
 
-async def test_what_is_not_the_image_is_refused(lab: Lab, images: Images) -> None:
+async def test_data_that_does_not_match_the_image_is_refused(lab: Lab, images: Images) -> None:
     await built(lab, images)
     digest = await images.resolve("demo:1")
     wanted = f"demo:1@sha256:{'0' * 64}"
@@ -105,7 +105,7 @@ async def test_what_is_not_the_image_is_refused(lab: Lab, images: Images) -> Non
     assert not list(lab.directory.rglob("escaped"))
 
 
-async def test_both_reasons_are_told(lab: Lab) -> None:
+async def test_both_failures_are_reported(lab: Lab) -> None:
     async def nobody(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         raise NotFound(f"no other node has the image {reference}")
         yield "", b""
@@ -168,7 +168,7 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
 
 
 @pytest.mark.parametrize("fault", ["", "unreachable", "breaks"])
-async def test_a_large_image_goes_straight_to_the_node_or_else_through_the_manager(
+async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manager(
     lab: Lab, images: Images, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("node_agent.commands.images.DIRECT_FROM", 1_000_000)

@@ -1,4 +1,4 @@
-"""buildah for real: build, mount, pull, push, log in, remove, prune, in a store of our own."""
+"""The real buildah in a private image store: build, mount, pull, push, log in, remove and prune."""
 
 from __future__ import annotations
 
@@ -198,9 +198,7 @@ async def test_push_and_pull(lab: Lab, images: Images, registry: LocalRegistry) 
         await other.stop(remove=True)
 
 
-async def test_what_cannot_be_pulled_is_said_in_the_registrys_words(
-    images: Images, registry: LocalRegistry
-) -> None:
+async def test_a_failed_pull_shows_the_registrys_message(images: Images, registry: LocalRegistry) -> None:
     with pytest.raises(Invalid, match="manifest unknown"):
         await images.ensure(f"{registry.address}/team/none:1", "", "")
     with pytest.raises(NotFound, match="manifest unknown"):
@@ -321,7 +319,7 @@ def silent(line: str) -> None:
 
 
 class Later(SystemClock):
-    """The machine's clock, some hours on."""
+    """The machine's clock, advanced by some hours."""
 
     hours = 0
 
@@ -329,10 +327,10 @@ class Later(SystemClock):
         return super().now() + 3600 * self.hours
 
 
-async def test_a_full_disk_loses_what_can_be_pulled_again(
+async def test_a_full_disk_evicts_images_that_can_be_pulled_again(
     lab: Lab, images: Images, registry: LocalRegistry
 ) -> None:
-    """Not what is in use or wanted, nor what was built here; and no more than makes room."""
+    """Images that are in use, needed or built locally are kept, and no more are removed than necessary."""
     await built(lab, images)
     names = [f"{registry.address}/x:{number}" for number in range(4)]
     for number, name in enumerate(names):
@@ -347,7 +345,7 @@ async def test_a_full_disk_loses_what_can_be_pulled_again(
     assert await successor.collect((), lambda: 0.99) == []  # all were pulled a moment ago
     clock.hours = 2
     assert await successor.collect((), lambda: 0.84) == []
-    await successor.prune()  # steps of builds
+    await successor.prune()  # removes cached build steps
     mounted = await successor.ensure(names[0], "never", "")
     await successor.mount(mounted)
     fills = iter((0.9, 0.9, 0.79))
@@ -401,7 +399,7 @@ async def test_a_base_image_is_pulled_when_it_is_missing(
 
 
 async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:
-    """Whoever writes it, and however: docker's clients send `docker.io/library/app` where people type `app`."""
+    """This holds for every spelling: Docker's clients send `docker.io/library/app` where users type `app`."""
     first, second = await built(lab, images, "app:1"), await _other(images, "app:2")
     shown = {name: image.id for image in await images.list() for name in image.names}
     assert shown == {"app:1": first, "app:2": second}
@@ -435,8 +433,8 @@ async def _other(images: Images, tag: str) -> str:
     return await images.build(request, lambda line: None)
 
 
-async def test_dockerfiles_of_today(lab: Lab, images: Images) -> None:
-    """As people write them for BuildKit, on the oldest buildah that there is."""
+async def test_modern_dockerfile_syntax(lab: Lab, images: Images) -> None:
+    """Dockerfiles written for BuildKit work on the oldest supported buildah."""
     (lab.context / "left out").write_text("")
     (lab.context / "kept").write_text("from the context")
     (lab.context / ".dockerignore").write_text("  left out  \nbusy*\n! busybox\n")

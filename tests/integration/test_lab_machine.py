@@ -14,8 +14,8 @@ from tests import lane
 pytestmark = pytest.mark.root
 
 
-def test_a_power_cut_ends_what_is_frozen(tmp_path: Path) -> None:
-    """As containers are for a moment whose volume is copied."""
+def test_a_power_cut_kills_frozen_processes(tmp_path: Path) -> None:
+    """Containers are frozen briefly while their volume is copied."""
     machine = Machine(name="w1", address="", link=f"frozen{os.getpid()}", directory=tmp_path)
     hierarchy = Path("/sys/fs/cgroup/freezer")
     group = (hierarchy if hierarchy.exists() else hierarchy.parent) / machine.link / "task"

@@ -24,7 +24,7 @@ ASK = (
 
 
 async def ask(path: Path, gid: int, groups: str = "") -> subprocess.CompletedProcess[str]:
-    """Say hello as nobody, with this group and these supplementary ones."""
+    """Connect as the user `nobody`, with the given group and supplementary groups, and send "hello"."""
     more = f"--groups={groups}" if groups else "--clear-groups"
     command = ["setpriv", f"--reuid={NOBODY}", f"--regid={gid}", more, sys.executable, "-c", ASK, str(path)]
     return await asyncio.to_thread(
@@ -32,7 +32,7 @@ async def ask(path: Path, gid: int, groups: str = "") -> subprocess.CompletedPro
     )
 
 
-async def test_group_members_pass_and_others_do_not(tmp_path: Path) -> None:
+async def test_only_group_members_can_connect(tmp_path: Path) -> None:
     gid = grp.getgrnam(GROUP).gr_gid
     for parent in (tmp_path, *tmp_path.parents):
         if parent.stat().st_uid == 0 and parent != Path("/"):

@@ -46,7 +46,7 @@ async def group(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Group, None]:
 
 
 async def eventually(call: Callable[[], Coroutine[Any, Any, int]], seconds: float = 10.0) -> int:
-    """Until the store answers."""
+    """Retry until the store responds."""
     async with asyncio.timeout(seconds):
         while True:
             with contextlib.suppress(Unavailable):
@@ -68,7 +68,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
     for store in stores:
         assert [o.id for o in (await store.list()).objects] == ["t1"]
 
-    # The leader goes first: the lead is handed over, and its etcd ends by itself.
+    # The leader is removed first: it hands over leadership, and its etcd exits.
     leader = await group.leader()
     rest = [m for m in members if m is not leader]
     survivors = group.membership(*rest)
@@ -85,7 +85,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
         await when_ready(lambda: group.membership(last).remove(last.config.name))
 
 
-async def test_leader_is_killed_and_writes_go_on(group: Group) -> None:
+async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
     members = await three(group)
     leader = await group.leader()
     others = [m for m in members if m is not leader]
@@ -94,7 +94,7 @@ async def test_leader_is_killed_and_writes_go_on(group: Group) -> None:
     async with contextlib.AsyncExitStack() as stack:
         batches = await stack.enter_async_context(store.watch((await store.list()).revision))
         revisions = [await store.commit([Put(task(f"a{n}"))]) for n in range(20)]
-        await leader.process.stop()  # no supervisor brings it back
+        await leader.process.stop()  # no supervisor restarts it
         start = time.monotonic()
         revisions.append(await eventually(lambda: candidate.commit([Put(task("after"))])))
         taken = time.monotonic() - start
@@ -104,8 +104,8 @@ async def test_leader_is_killed_and_writes_go_on(group: Group) -> None:
         assert [e.id for b in seen for e in b.events] == [*(f"a{n}" for n in range(20)), "after"]
 
 
-async def test_a_member_is_found_where_its_machine_is_now(group: Group) -> None:
-    """Its etcd was begun anew at another address: the others find it there, when the quorum hangs on it."""
+async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> None:
+    """Its etcd was restarted at another address. The others find it there, even when the quorum depends on it."""
     _, second, third = await three(group)
     await third.stop()
     third.tls = manager_tls(group.root, "m3", "127.0.0.99")
@@ -150,8 +150,8 @@ async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) ->
         os.kill(leader.process.pid, signal.SIGCONT)
 
 
-async def test_cut_off_member_hands_its_clients_to_the_others(group: Group) -> None:
-    """A member without a leader refuses; the client goes on elsewhere, watch included."""
+async def test_clients_of_a_partitioned_member_switch_to_the_others(group: Group) -> None:
+    """A member without a leader refuses requests. The client continues on another member, including its watch."""
     members = await three(group)
     store = group.store(*members)
     async with store.watch((await store.list()).revision) as batches:
@@ -184,7 +184,7 @@ async def test_without_a_quorum_nothing_is_written_and_the_error_says_so(group: 
             while True:
                 await members[0].process.wait_ready(timeout=0.5)
                 await asyncio.sleep(0.1)
-    # The way out that the message names: go on alone, with everything that was acknowledged.
+    # Apply the fix that the message names: continue as a single member, with every acknowledged write.
     await members[0].stop()
     await members[0].start(force_new_cluster=True)
     assert summary(await group.membership(members[0]).status()) == [("m1", False, True)]
@@ -207,7 +207,7 @@ async def test_join_that_never_starts_can_be_repeated_or_removed(group: Group) -
     assert [m.name for m in await membership.members()] == ["m1"]
 
 
-async def test_member_that_is_known_already_is_refused(group: Group) -> None:
+async def test_an_existing_member_cannot_be_added_again(group: Group) -> None:
     first = await group.first()
     membership = group.membership(first)
     for name, url in (("m1", "https://127.0.0.12:1"), ("m9", first.config.peer_url)):
@@ -236,7 +236,7 @@ async def test_endpoints_are_the_voters_with_ours_first(group: Group) -> None:
     ]
 
 
-async def test_client_follows_the_managers_that_come_and_go(group: Group) -> None:
+async def test_client_follows_added_and_removed_managers(group: Group) -> None:
     first = await group.first()
     store = group.store(first)
     membership = Membership(store.client)
@@ -280,13 +280,13 @@ async def test_backup_is_restored_into_a_new_cluster(group: Group, tmp_path: Pat
 
 
 async def test_a_confirmed_read_goes_through_the_log_where_there_are_several_members(group: Group) -> None:
-    """etcd's own linearizable reads may be stale after a pause; what a member has applied since we asked is not."""
+    """etcd's own linearizable reads may be stale after a pause. A read that goes through the Raft log cannot be."""
     first = await group.first()
     client = group.store(first).client
     request = pb.RangeRequest(key=b"/read")
 
     async def entries() -> int:
-        """Put into Raft's log by one read."""
+        """Return the number of entries that one read adds to the Raft log."""
         before = await client.call_member(first.config.local_endpoint, STATUS, pb.StatusRequest())
         assert [kv.value for kv in (await client.read(request)).kvs] == [b"1"]
         after = await client.call_member(first.config.local_endpoint, STATUS, pb.StatusRequest())

@@ -30,10 +30,11 @@ async def lab() -> AsyncIterator[Lab]:
 
 
 class Upstream:
-    """A name server outside: A for every name, much text for `big.`, silence for `silent.`, late for `slow.`."""
+    """An upstream DNS server. It returns an A record for every name, a large TXT record for `big.`, no reply for
+    `silent.` and a late reply for `slow.`."""
 
     def __init__(self, address: str = "0.0.0.0", code: int = 0) -> None:
-        """With a `code` that is all it says."""
+        """If `code` is set, every reply has that response code and no records."""
         self.code = code
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.udp.bind((address, 53))
@@ -98,7 +99,8 @@ def ask(
     query = dnslib.DNSRecord.question(name, kind)
 
     def over_udp() -> bytes:
-        """With a connected socket, as libc's resolver does: only the true sender is heard."""
+        """Query over a connected socket, as libc's resolver does, so that only replies from the queried address
+        arrive."""
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
             item.settimeout(timeout)
             item.connect(("127.0.0.11", 53))
@@ -190,7 +192,7 @@ async def test_forwarding(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("code", [2, 5])
-async def test_a_server_that_cannot_say_is_not_the_last_word(lab: Lab, code: int) -> None:
+async def test_the_next_server_is_tried_when_one_fails(lab: Lab, code: int) -> None:
     machine = lab.machines[0]
     net = Net("one", 4097, "10.0.1.0/24")
     net.member("client", "client", machine, 10)
@@ -215,7 +217,7 @@ def _add_address(cidr: str) -> None:
 
 
 async def test_a_name_server_on_an_internal_network(lab: Lab) -> None:
-    """Those that the service names itself are asked, and nobody outside of its networks."""
+    """The DNS servers that the service specifies are queried, but no server outside its networks is."""
     machine = lab.machines[0]
     hidden = Net("hidden", 4098, "10.0.2.0/24", internal=True)
     hidden.member("client", "client", machine, 10)

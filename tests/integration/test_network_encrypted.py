@@ -1,4 +1,4 @@
-"""Encrypted networks between machines: what passes on the wire, and what happens to nodes, keys and programs."""
+"""Encrypted networks between machines: the packets on the wire, and changes of nodes, keys and processes."""
 
 from __future__ import annotations
 
@@ -35,15 +35,15 @@ async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
 
 
 async def _ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
-    """As the managers make them of the nodes' descriptions."""
+    """Return the tunnel endpoints, as the managers derive them from the nodes' descriptions."""
     return tuple([TunnelEnd(node_addr=m.addr, key=await m.call("wireguard_key")) for m in machines])
 
 
 class Wire:
-    """All that a machine's port of the switch carries."""
+    """Captures all traffic on a machine's switch port."""
 
     def __init__(self, port: str) -> None:
-        """Made inside the switch."""
+        """Create this inside the switch's namespace."""
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
         self._socket.bind((port, 0))
         self._socket.settimeout(0.1)
@@ -77,7 +77,7 @@ def _tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
 
 
 def _say(address: str, text: bytes, port: int = 80) -> bytes:
-    """Send a text to an Echo; what comes back."""
+    """Send text to an Echo, and return the reply."""
     with socket.create_connection((address, port), timeout=10) as connection:
         greeting = connection.recv(1000)
         connection.sendall(text)
@@ -93,13 +93,13 @@ def _resolve(name: str) -> list[str]:
 
 
 async def _deploy(machines: Sequence[Machine], nets: Sequence[Net], tasks: dict[str, Task]) -> None:
-    """Tables and tasks to each machine: tasks are called after theirs."""
+    """Send the tables and tasks to each machine. Each task is named after its machine."""
     for machine in machines:
         await machine.call("apply", tables(*nets), (), by_id(tasks[machine.name]))
         await machine.call("attach", tasks[machine.name])
 
 
-async def test_nothing_of_an_encrypted_network_passes_in_clear(lab: Lab) -> None:
+async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> None:
     one, two, _ = lab.machines
     plain = Net("plain", 4097, "10.0.1.0/24")
     secret = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _ends((one, two)))
@@ -122,7 +122,7 @@ async def test_nothing_of_an_encrypted_network_passes_in_clear(lab: Lab) -> None
         until(lambda: wire.carries(text))
 
 
-async def test_keys_programs_and_agents_are_replaced_under_way(lab: Lab) -> None:
+async def test_traffic_continues_while_keys_programs_and_agents_are_replaced(lab: Lab) -> None:
     one, two, three = lab.machines
     net = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _ends((one, two)))
     for number, machine in enumerate((one, two)):
@@ -139,7 +139,7 @@ async def test_keys_programs_and_agents_are_replaced_under_way(lab: Lab) -> None
         for machine in (one, two):
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
         assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
-        # a new key: told, and in force once the tables have it
+        # a new key is reported first, and used once it is in the tables
         former = await one.call("wireguard_key")
         assert await one.call("renew_wireguard_key", 4e9, 1.0)
         assert await one.call("wireguard_key") != former
@@ -149,14 +149,14 @@ async def test_keys_programs_and_agents_are_replaced_under_way(lab: Lab) -> None
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
         talk.say()
         assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
-        # the agent dies: the network goes on, and the next agent goes on with it
+        # the agent dies: the network keeps working, and the next agent takes it over
         one.kill()
         talk.say()
         await one.start()
         await one.call("apply", tables(net), (), by_id(tasks["m1"]))
         assert await one.call("repair") == []
         talk.say()
-        # wireguard-go dies: there is another one at once. The kernel's WireGuard does not die of itself.
+        # wireguard-go dies and is restarted immediately. The kernel's WireGuard cannot die.
         in_kernel = _end_device(two) == ["wireguard"]
         if in_kernel:
             await two.call("repair")
@@ -166,13 +166,13 @@ async def test_keys_programs_and_agents_are_replaced_under_way(lab: Lab) -> None
 
 
 def _wireguard_buffers() -> list[str]:
-    """What ss(8) says of the memory of wireguard-go's sockets; nothing of the kernel's WireGuard."""
+    """Return the socket buffer sizes of wireguard-go, from ss(8). The kernel's WireGuard has none."""
     shown = subprocess.run(["ss", "-uanpmO"], capture_output=True, text=True, check=True).stdout
     return [line for line in shown.splitlines() if "wireguard-go" in line]
 
 
 def _end_device(machine: Machine) -> list[str]:
-    """As if the program that serves it had been killed; returns the kind of the device."""
+    """Remove the device, as if its process had been killed, and return the kind of the device."""
 
     def delete() -> list[str]:
         with contextlib.closing(netlink.Socket()) as route:
@@ -184,7 +184,7 @@ def _end_device(machine: Machine) -> list[str]:
 
 
 class _Talk:
-    """One connection to an Echo that is to outlive what happens."""
+    """A connection to an Echo that must stay open throughout the test."""
 
     def __init__(self, address: str) -> None:
         self._connection = socket.create_connection((address, 80), timeout=10)

@@ -61,7 +61,7 @@ table inet firewalld { chain filter_FORWARD { type filter hook forward priority 
 """
 
 
-async def test_a_firewall_that_drops_forwarded_packets_is_passed_and_left_as_it_was(lab: Lab) -> None:
+async def test_a_firewall_that_drops_forwarded_packets_is_opened_and_later_restored(lab: Lab) -> None:
     machine = lab.machines[0]
     machine.inside(lambda: _nft(_DROPPING))
     net = Net("n1", 4097, "10.0.1.0/24")
@@ -90,8 +90,11 @@ table inet firewalld {
 """
 
 
-async def test_a_firewall_that_owns_its_table_is_asked(lab: Lab, tmp_path: Path) -> None:
-    """firewalld since 2.2: the kernel refuses everybody else. Its command is played, by what it does to the rules."""
+async def test_a_firewall_that_owns_its_table_is_configured_through_its_command(
+    lab: Lab, tmp_path: Path
+) -> None:
+    """Since firewalld 2.2, the kernel refuses changes to its table by other processes. The test simulates
+    `firewall-cmd` by applying its effect on the rules."""
     machine = lab.machines[0]
     firewalld = machine.inside(nft.Nft)
     lab.on_close(firewalld.close)
@@ -112,7 +115,7 @@ async def test_a_firewall_that_owns_its_table_is_asked(lab: Lab, tmp_path: Path)
 
 
 @pytest.mark.parametrize("before", ["0", "1"])
-async def test_the_machine_becomes_no_router_that_it_was_not(lab: Lab, before: str) -> None:
+async def test_the_machine_does_not_become_a_router(lab: Lab, before: str) -> None:
     machine = lab.machines[0]
     await machine.call("stop", remove=True)
     far = lab.directory / "far.net"
@@ -132,7 +135,7 @@ async def test_the_machine_becomes_no_router_that_it_was_not(lab: Lab, before: s
 
 
 def _second_lan(machine: Machine) -> None:
-    """A machine on a LAN that only this one is connected to, too."""
+    """Add a host on a second LAN to which only this machine is connected."""
     descriptor = _own_namespace()
 
     def plug() -> None:
@@ -245,7 +248,7 @@ async def test_name_server_in_the_tasks_own_network(lab: Lab) -> None:
     client, server = task("client", net, other, dns_nameservers=("10.0.1.53",)), task("dns", net)
     await machine.call("apply", tables(net, other), (), by_id(client, server))
     await machine.call("attach_many", [client, server])
-    upstream = machine.in_task("dns", Upstream)  # on all addresses: port 53 is the task's own
+    upstream = machine.in_task("dns", Upstream)  # listens on all addresses: the task can use port 53 itself
     lab.on_close(upstream.close)
 
     def ask(tcp_too: bool) -> list[str]:
@@ -273,7 +276,7 @@ async def test_the_nodes_address_may_change(lab: Lab) -> None:
     secret = Net("n2", 4098, "10.0.2.0/24", driver=Driver(name="overlay", options={"encrypted": ""}))
 
     async def place() -> None:
-        """On both networks, at the addresses that the machines have."""
+        """Place the tasks on both networks, using the machines' current addresses."""
         ends = [TunnelEnd(node_addr=m.addr, key=await m.call("wireguard_key")) for m in (one, two)]
         secret.tunnel_ends = tuple(ends)
         for each in (net, secret):
@@ -313,7 +316,7 @@ async def test_the_nodes_address_may_change(lab: Lab) -> None:
     assert one.in_task("a", lambda: tcp(OUTSIDE)) == "outside 10.77.0.111"
 
 
-async def test_a_network_ends_with_its_last_task(lab: Lab) -> None:
+async def test_a_network_is_removed_with_its_last_task(lab: Lab) -> None:
     """Its table may be gone before the task has stopped."""
     machine = lab.machines[0]
     net = Net("n1", 4097, "10.0.1.0/24")
@@ -333,7 +336,7 @@ async def test_a_network_ends_with_its_last_task(lab: Lab) -> None:
 
 
 async def test_two_agents_of_one_machine(lab: Lab) -> None:
-    """In one namespace, told apart by prefix and port: neither sees nor harms the other."""
+    """They share a namespace, with different prefixes and ports. Neither sees or disturbs the other."""
     first = lab.machines[0]
     second = Machine(lab, 1)
     second.paths = replace(first.paths, state=lab.directory / "s2", run=lab.directory / "r2")
@@ -359,7 +362,7 @@ async def test_two_agents_of_one_machine(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_any_order_of_calls_ends_where_it_should(lab: Lab, seed: int) -> None:
+async def test_any_order_of_calls_converges_to_the_desired_state(lab: Lab, seed: int) -> None:
     """Attach, detach, apply, cancelled attachments and kills of the agent in random order."""
     print(f"seed {seed}")
     chance = random.Random(seed)
@@ -427,8 +430,8 @@ def _names() -> set[str]:
         return {link.name for link in route.links()}
 
 
-def test_the_first_of_many_refusals_is_told(tmp_path: Path) -> None:
-    """Later ones follow from it."""
+def test_the_first_of_several_netlink_errors_is_reported(tmp_path: Path) -> None:
+    """The later errors are its consequences."""
 
     def refused() -> None:
         with contextlib.closing(netlink.Socket()) as route:

@@ -39,7 +39,7 @@ async def lab() -> AsyncIterator[Lab]:
 
 @contextlib.contextmanager
 def _serve(machine: Machine, name: str) -> Generator[None]:
-    """A TCP and UDP server on the task's IPv6 addresses that says its name and its client's address."""
+    """Start a TCP and UDP server on the task's IPv6 addresses that replies with its name and the client's address."""
     listener = machine.in_task(name, lambda: socket.create_server(("::", 80), family=socket.AF_INET6))
     datagrams = machine.in_task(name, _udp_socket)
     datagrams.bind(("::", 80))
@@ -75,7 +75,7 @@ def _udp_socket() -> socket.socket:
 
 
 def _answer(talking: socket.socket) -> str:
-    """One question on the same connection; "" when nobody answers it."""
+    """Send one request on the open connection. Returns the reply, or "" if there is none."""
     with contextlib.suppress(TimeoutError, ConnectionRefusedError):
         talking.send(b"who?")
         return talking.recv(100).decode()
@@ -100,7 +100,7 @@ def _resolve(name: str, kind: str) -> list[str]:
 
 
 async def test_published_ports_answer_ipv6_clients_too(lab: Lab) -> None:
-    """Where the task is on the other machine, has no IPv6 address, and is replaced."""
+    """This also works if the task is on another machine, has no IPv6 address, or is replaced."""
     one, two = lab.machines
     ingress = Net("ingress", 4096, "10.0.0.0/24", ingress=True, node_addrs=(one.addr, two.addr))
     ingress.member("web", "web", two, 10)

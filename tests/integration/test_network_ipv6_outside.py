@@ -57,7 +57,7 @@ def _join(net: Net, machine: Machine, name: str, number: int) -> None:
     net.member6(name, number)
 
 
-async def test_ways_out(lab: Lab) -> None:
+async def test_outbound_ipv6(lab: Lab) -> None:
     (machine,) = lab.machines
     machine.inside(lambda: namespaces.write_sysctls({"net/ipv6/conf/eth0/accept_ra": "1"}))
     open_, other, hidden = _net("open", 1), _net("other", 2), _net("hidden", 3, internal=True)
@@ -91,7 +91,7 @@ async def test_ways_out(lab: Lab) -> None:
 
 @pytest.mark.parametrize("others", [0, 20], ids=["one port", "a range"])
 async def test_published_ports_keep_the_clients_address(lab: Lab, others: int) -> None:
-    """Through the kernel where the server listens at IPv6, else carried."""
+    """The kernel forwards the connection if the server listens on IPv6. Otherwise the agent proxies it."""
     (machine,) = lab.machines
     app, ingress = _net("app", 1), Net("ingress", 4096, "10.0.0.0/24", ingress=True)
     own = PortConfig(target_port=80, published_port=8081, publish_mode="host")

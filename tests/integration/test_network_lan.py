@@ -34,7 +34,7 @@ def _resolve(name: str) -> list[str]:
     return sorted(str(rr.rdata) for rr in dnslib.DNSRecord.parse(answer).rr)
 
 
-async def test_containers_are_machines_of_the_lan(lab: Lab) -> None:
+async def test_containers_are_hosts_on_the_lan(lab: Lab) -> None:
     one, two = lab.machines
     lan, app = _lan(), Net("app", 4098, "10.0.1.0/24")
     for name, machine, number in (("a", one, 50), ("b", two, 51)):
@@ -70,7 +70,7 @@ async def test_containers_are_machines_of_the_lan(lab: Lab) -> None:
         assert lab.in_outside(lambda: tcp("10.77.0.50")) == f"a {OUTSIDE}"
 
 
-async def test_a_machine_without_the_link_says_so(lab: Lab) -> None:
+async def test_a_missing_parent_interface_is_reported(lab: Lab) -> None:
     (one, _), lan = lab.machines, _lan("lan7")
     lan.member("a", "web", one, 50)
     await one.call("apply", tables(lan), (), by_id(task("a", lan)))

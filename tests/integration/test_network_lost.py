@@ -27,7 +27,7 @@ async def lab() -> AsyncIterator[Lab]:
 
 
 def _cut(machine: Machine) -> None:
-    """The machine is off, as far as others can tell."""
+    """Disconnect the machine, so that it appears to be powered off."""
 
     def down() -> None:
         with contextlib.closing(netlink.Socket()) as route:
@@ -43,7 +43,7 @@ def _open(address: str, port: int = 80) -> socket.socket:
 
 
 def _opening(address: str, port: int = 80) -> socket.socket:
-    """A connection on its way: its first packet is lost."""
+    """Start a connection whose first packet is lost, so that it stays in the SYN_SENT state."""
     item = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     item.setblocking(False)
     item.connect_ex((address, port))
@@ -52,14 +52,14 @@ def _opening(address: str, port: int = 80) -> socket.socket:
 
 
 def _heard(item: socket.socket) -> str:
-    """Who speaks, or what went wrong."""
+    """Return the name of the server that replied, or the name of the error."""
     try:
         return item.recv(100).decode().split()[0]
     except OSError as exc:
         return type(exc).__name__
 
 
-async def test_connections_to_a_dead_node_are_reset_and_new_ones_led_elsewhere(lab: Lab) -> None:
+async def test_connections_to_a_dead_node_are_reset_and_new_ones_go_elsewhere(lab: Lab) -> None:
     one, two = lab.machines
     net = Net("n1", 4097, "10.0.1.0/24", ipv6=True, subnet6="fd00:1::/64")
     ingress = Net("ingress", 4096, "10.0.0.0/24", ingress=True, node_addrs=(one.addr, two.addr))
@@ -118,7 +118,7 @@ async def test_connections_to_a_dead_node_are_reset_and_new_ones_led_elsewhere(l
             one.in_task("client", lambda: _open("10.0.1.12"))
 
 
-async def test_who_calls_an_address_that_a_task_had_is_refused_until_another_has_it(lab: Lab) -> None:
+async def test_connections_to_a_former_task_address_are_refused_until_it_is_reused(lab: Lab) -> None:
     one, two = lab.machines
     net = Net("n1", 4097, "10.0.1.0/24")
     net.member("client", "other", one, 10)

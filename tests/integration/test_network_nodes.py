@@ -81,8 +81,8 @@ async def test_two_machines_share_a_network(lab: Lab) -> None:
         assert one.in_task("client", lambda: {tcp(vip) for _ in range(10)}) == {f"web2 {client}"}
 
 
-async def test_connections_between_machines_do_not_fill_their_tables(lab: Lab) -> None:
-    """Each machine tracks the connections of the packets that carry a network's: few, however many those are."""
+async def test_connections_between_machines_do_not_fill_their_conntrack_tables(lab: Lab) -> None:
+    """Each machine tracks the flows of the outer VXLAN packets. These stay few, however many connections they carry."""
     one, two = lab.machines
     net = Net("n1", 4097, "10.0.1.0/24")
     net.member("client", "other", one, 10)
@@ -116,7 +116,7 @@ def _mtu() -> int:
         return next(link.mtu for link in route.links() if link.name == "eth0")
 
 
-async def test_isolation_and_ways_out(lab: Lab) -> None:
+async def test_isolation_and_egress(lab: Lab) -> None:
     machine = lab.machines[0]
     a, b = Net("a", 4097, "10.0.1.0/24"), Net("b", 4098, "10.0.2.0/24")
     hidden = Net("hidden", 4099, "10.0.3.0/24", internal=True)
@@ -138,7 +138,8 @@ async def test_isolation_and_ways_out(lab: Lab) -> None:
         echo(machine, "in-hidden"),
     ):
         assert machine.in_task("in-b", lambda: tcp("10.0.2.11")).split()[0] == "peer-b"
-        machine.in_task("in-hidden", lambda: _default_route(vip_hidden))  # what CAP_NET_ADMIN may do
+        # a container with CAP_NET_ADMIN can do this
+        machine.in_task("in-hidden", lambda: _default_route(vip_hidden))
         for address in ("10.0.2.10", vip_b, "10.0.2.1", "10.0.3.10", vip_hidden, OUTSIDE):
             for source in ("in-a", "in-hidden", "bare"):
                 own = source == "in-hidden" and address.startswith("10.0.3.")
@@ -302,7 +303,7 @@ async def test_drift_is_repaired_by_itself(lab: Lab, monkeypatch: pytest.MonkeyP
 
 
 def _plugged() -> bool:
-    """Whether every veth but the transit is under a bridge."""
+    """Return whether every veth except the transit link is attached to a bridge."""
     with contextlib.closing(netlink.Socket()) as route:
         return all(link.master for link in route.links() if link.kind == "veth" and link.name != "up")
 

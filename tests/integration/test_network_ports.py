@@ -77,7 +77,7 @@ async def test_ingress_keeps_the_clients_address_on_both_machines(lab: Lab) -> N
         assert other == {"web1", "web2"}
 
 
-async def test_a_node_without_a_task_forwards_and_refuses_when_nobody_is_left(lab: Lab) -> None:
+async def test_a_node_without_a_task_forwards_and_refuses_when_no_task_is_left(lab: Lab) -> None:
     one, two = lab.machines
     ingress = _ingress(lab)
     ingress.member("web1", "web", one, 11)
@@ -96,7 +96,7 @@ async def test_a_node_without_a_task_forwards_and_refuses_when_nobody_is_left(la
             lab.in_outside(lambda: tcp(two.addr))
 
 
-async def test_a_published_port_opens_no_way_out_of_an_internal_network(lab: Lab) -> None:
+async def test_a_published_port_gives_an_internal_network_no_egress(lab: Lab) -> None:
     one, two = lab.machines
     ingress = Net("ingress", 4096, "10.0.0.0/24", ingress=True, node_addrs=(one.addr, two.addr))
     hidden = Net("hidden", 4097, "10.0.1.0/24", internal=True)
@@ -170,8 +170,8 @@ async def test_host_ip_is_respected(lab: Lab) -> None:
             lab.in_outside(lambda: tcp(machine.addr))
 
 
-async def test_ports_that_cannot_be_served_here_disturb_nobody(lab: Lab) -> None:
-    """An IPv6 address and another node's address."""
+async def test_ports_that_cannot_be_served_here_do_not_affect_others(lab: Lab) -> None:
+    """The ports are published on an IPv6 address and on another node's address."""
     machine = lab.machines[0]
     ingress = _ingress(lab)
     ingress.member("web1", "web", machine, 11)
@@ -194,7 +194,7 @@ async def test_ports_that_cannot_be_served_here_disturb_nobody(lab: Lab) -> None
 
 
 async def test_udp_client_follows_its_service(lab: Lab) -> None:
-    """One socket, that is one connection to connection tracking, while targets come and go."""
+    """The client keeps one socket, which is one conntrack entry, while tasks are added and removed."""
     machine = lab.machines[0]
     ingress = _ingress(lab)
     for number in (1, 2):
@@ -216,7 +216,7 @@ async def test_udp_client_follows_its_service(lab: Lab) -> None:
         return ""
 
     with echo(machine, "web1"), echo(machine, "web2"), lab.in_outside(client) as item:
-        item.sendto(b"x", (machine.addr, 53))  # nobody yet: the host itself tracks it
+        item.sendto(b"x", (machine.addr, 53))  # no task yet, so the host itself tracks the flow
         for targets, expected in ((["web1"], "web1"), (["web2"], "web2"), ([], ""), (["web1"], "web1")):
             ports = [ingress_port(ingress, 53, targets, protocol="udp")]
             await machine.call("apply", tables(ingress), ports, by_id(*tasks))
@@ -308,7 +308,8 @@ async def test_host_mode_ports(lab: Lab) -> None:
 
 
 async def test_an_ingress_port_of_another_program_is_left_to_it(lab: Lab) -> None:
-    """The task is told, the program keeps its clients; once it is gone the port is the service's."""
+    """The task gets an error, and the other program keeps its clients. Once that program exits, the service gets the
+    port."""
     machine = lab.machines[0]
     ingress, app = _ingress(lab), Net("app", 4097, "10.0.1.0/24")
     ingress.member("web1", "web", machine, 11)
@@ -327,7 +328,7 @@ async def test_an_ingress_port_of_another_program_is_left_to_it(lab: Lab) -> Non
         assert lab.in_outside(lambda: tcp(machine.addr, 8082)) == f"web1 {OUTSIDE}"
 
 
-async def test_host_mode_port_of_another_program_and_without_a_way_in(lab: Lab) -> None:
+async def test_a_host_mode_port_fails_if_it_is_taken_or_the_task_has_only_internal_networks(lab: Lab) -> None:
     machine = lab.machines[0]
     net = Net("hidden", 4097, "10.0.1.0/24", internal=True)
     net.member("web1", "web", machine, 11)

@@ -1,4 +1,5 @@
-"""VIPs: balanced over healthy members, reachable from oneself, refused without members; real namespaces."""
+"""VIPs in real namespaces: they balance over healthy tasks, work from the task itself, and refuse connections without
+tasks."""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ async def lab() -> AsyncIterator[Lab]:
         lab.close()
 
 
-async def test_vip_is_even_healthy_only_and_keeps_the_client(lab: Lab) -> None:
+async def test_a_vip_balances_evenly_over_healthy_tasks_and_keeps_the_client_address(lab: Lab) -> None:
     machine = lab.machines[0]
     net = Net("n1", 4097, "10.0.1.0/24")
     vip = net.service("web", 2)
@@ -67,7 +68,7 @@ def _udp_socket(address: str) -> socket.socket:
 
 
 def _answer(item: socket.socket) -> str:
-    """One question on the same connection."""
+    """Send one request on the open connection, and return the reply."""
     try:
         item.send(b"x")
         return item.recv(100).decode()

@@ -1,6 +1,6 @@
 """The web UI in a browser, over a sample cluster: accessibility, forms and buttons.
 
-`SCREENSHOT=docs/ui.png pytest tests/integration/test_page.py` takes the README's picture anew.
+`SCREENSHOT=docs/ui.png pytest tests/integration/test_page.py` updates the README's screenshot.
 """
 
 from __future__ import annotations
@@ -44,13 +44,13 @@ def page(manager, tmp_path_factory):
 
 
 def visit(page: Page, path: str) -> None:
-    """Go there as by a link that somebody sent."""
+    """Open the view by its URL, as from a shared link."""
     page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + path)
     expect(page.locator("main section").first).to_be_attached()
 
 
 def _misses(page: Page) -> list[tuple[str, str, str]]:
-    """What a checker of accessibility finds in what is seen now."""
+    """Return the accessibility violations in the current view."""
     found = Axe().run(page).response["violations"]
     return [(each["id"], node["html"], node["failureSummary"]) for each in found for node in each["nodes"]]
 
@@ -75,8 +75,8 @@ def test_problems_come_first(manager, page):
         page.screenshot(path=picture)
 
 
-def test_every_view_is_there_for_all(page):
-    """For screen readers, and on a telephone, too."""
+def test_every_view_is_accessible(page):
+    """This includes screen readers and phone-sized screens."""
     findings = []
     for path in VIEWS:
         visit(page, path)
@@ -94,12 +94,12 @@ def test_every_view_is_there_for_all(page):
 
 
 def _with_module(page: Page, name: str, code: str, argument):
-    """The result of `code`, which has the module as `it`."""
+    """Evaluate `code` in the browser with the module available as `it`, and return the result."""
     found = f"new URL('{name}', document.querySelector('script[type=module]').src)"
     return page.evaluate(f"async (given) => {{ const it = await import({found}); return {code} }}", argument)
 
 
-def test_page_and_command_line_read_the_same_levels(page):
+def test_web_ui_and_command_line_detect_the_same_log_levels(page):
     lines = {
         **dict.fromkeys(("no error here", '{"msg": "ERROR"}', "{", "level=odd"), -1),
         **dict.fromkeys(("a TRACE b", '{"level": 20}'), 0),
@@ -130,7 +130,7 @@ def test_a_service_is_found_by_typing_and_scaled(manager, page):
     assert found.spec.mode.replicas == 2
 
 
-def test_what_is_refused_is_told_with_its_reason(page):
+def test_a_refused_action_shows_its_reason(page):
     visit(page, "/secrets")
     page.get_by_role("button", name="Remove shop_password").click()
     page.get_by_role("dialog").get_by_role("button", name="Remove").click()

@@ -113,7 +113,7 @@ async def test_the_largest_valid_route_is_served(rig):
     assert response.headers["X-31"] == (await response.json())["x-31"] == headers["X-31"]
 
 
-async def test_the_service_sees_the_client_and_not_what_it_claims(rig):
+async def test_the_service_sees_the_real_client_address_and_not_forged_headers(rig):
     own = certificate("shop.test")
     routes = [Route(host="shop.test", https_redirect=False)]
     await rig.serve(service("web", routes, await rig.app("web")), certificates=(own,))
@@ -255,7 +255,7 @@ async def test_grpc_passes_before_and_after_a_reload(rig):
 # ------------------------------------------------------------------------------------------ no lost requests
 
 
-async def test_only_requests_that_may_be_repeated_are_repeated(rig):
+async def test_only_idempotent_requests_are_retried(rig):
     good, dying = await rig.app("good"), await rig.app("dying")
     dying.drops = True
     await rig.serve(
@@ -340,7 +340,7 @@ def stopping(pid):
     }
 
 
-async def test_more_routes_and_tasks_than_spares(rig):
+async def test_more_routes_and_tasks_than_spare_slots(rig):
     app = await rig.app("web")
     await rig.serve(service("web", [plain("shop.test")], app))
     hosts = [f"n{number}.test" for number in range(layout.SPARE_BACKENDS + 1)]
@@ -368,7 +368,7 @@ async def test_weights_share_the_requests_and_counters_follow_tasks_over_reloads
     assert tasks == {"stable": (100 - failed, 0), "canary": (failed, failed)}
 
 
-async def test_attempts_that_another_task_made_good_count_against_the_task(rig):
+async def test_a_failed_attempt_counts_against_its_task_even_if_a_retry_succeeds(rig):
     good, dying = await rig.app("good"), await rig.app("dying")
     dying.drops = True
     await rig.serve(service("web", [plain("shop.test")], good, dying, REFUSING))
@@ -384,7 +384,7 @@ async def test_attempts_that_another_task_made_good_count_against_the_task(rig):
 # ------------------------------------------------------------------------------------------ life cycle
 
 
-async def test_it_runs_only_with_a_domain_and_outlives_the_agent(rig):
+async def test_the_proxy_runs_only_with_a_domain_and_outlives_the_agent(rig):
     web = service("web", [plain("shop.test")], await rig.app("web"))
     await rig.serve()
     assert not rig.pid and not any(map(listening, PORTS))

@@ -1,4 +1,4 @@
-"""Managers that join, are killed on the way, demoted and promoted again: real etcds, the API over mutual TLS."""
+"""Managers that join, are killed while joining, are demoted and are promoted again, with real etcd and mutual TLS."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class Cluster:
     stubs: list[grpc.aio.Channel]
     role_manager: RoleManager
     told: list[bool]
-    """What the role_manager has said, whether the first manager is the only one."""
+    """The role manager's reports on whether the first manager is the only one."""
 
     def stub(self, tls: TLS) -> Stub:
         self.stubs.append(channel(f"ipv4:{self.address}", tls=TLS(tls.ca, tls.cert, tls.key)))
@@ -92,7 +92,7 @@ class Cluster:
         return next(node for node in await self.nodes() if node.id == id)
 
     async def role(self, id: str, role: Literal["worker", "manager"]) -> None:
-        """Promote or demote, as people do."""
+        """Promote or demote a node, as a user does."""
         while True:
             with contextlib.suppress(StaleWrite):
                 node = await self.node(id)
@@ -170,10 +170,10 @@ async def test_three_managers_join_and_share_the_sealing_key(cluster: Cluster) -
     assert await cluster.store.get("task", "t1") is not None
 
 
-async def test_an_only_manager_knows_it_before_another_one_joins(
+async def test_a_sole_manager_is_notified_before_a_second_one_joins(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """And when that one has not come: the lead of an only manager may outlast a long silence."""
+    """It is notified again if the second manager never arrives, because a sole manager may use a long lease."""
     monkeypatch.setattr(module, "LEARNER_TIME", 1.0)
     async with asyncio.timeout(15):
         while cluster.told != [True]:  # noqa: ASYNC110
@@ -190,21 +190,19 @@ async def _not_yet(self: Membership, member_id: str) -> None:
     raise Unavailable(f"member {member_id} has not caught up")
 
 
-async def test_a_join_that_was_killed_goes_on_where_it_stood(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_an_interrupted_join_resumes(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     member = await cluster.new()
     ask = cluster.ask(member)
     request = JoinRaftRequest(peer_url=member.config.peer_url)
-    # Killed after it had asked for its place.
+    # Killed after it was added as a learner.
     answer: JoinRaftResponse = await ask("Raft.Join", request)
     assert {m.name for m in answer.members} == {"m1", "m2"}
     again: JoinRaftResponse = await ask("Raft.Join", request)
     assert again.member_id == answer.member_id
-    # Killed after its etcd had started, before it was a voter; and then it lost its data.
+    # Killed after its etcd had started but before it became a voter. It then loses its data.
     peers = {m.name: m.peer_url for m in answer.members}
     process = EtcdProcess(replace(member.config, initial_cluster=peers), member.tls)
-    with monkeypatch.context() as held_back:  # a voter that lost its data would take the quorum with it
+    with monkeypatch.context() as held_back:  # a voter that lost its data would break the quorum
         held_back.setattr(Membership, "promote", _not_yet)
         await process.start()
         await process.stop()
@@ -212,7 +210,7 @@ async def test_a_join_that_was_killed_goes_on_where_it_stood(
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2"]
     assert (await Membership(cluster.store.client).find("m2")).id == joining.held(member.config)
-    # And a manager that is a voter just starts.
+    # A manager that is already a voter simply starts.
     await member.stop()
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2"]
@@ -243,7 +241,9 @@ async def test_nobody_joins_under_a_taken_address(cluster: Cluster) -> None:
         await rival.unary("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
 
 
-async def test_the_leader_takes_demoted_members_out_and_keeps_the_records_true(cluster: Cluster) -> None:
+async def test_the_leader_removes_demoted_members_and_keeps_the_node_records_current(
+    cluster: Cluster,
+) -> None:
     member = await cluster.new()
     await cluster.join(member)
     await eventually(
@@ -260,8 +260,9 @@ async def test_the_leader_takes_demoted_members_out_and_keeps_the_records_true(c
     assert await voters(cluster.store) == ["m1"]
 
 
-async def test_a_manager_that_was_taken_out_and_is_wanted_again_starts_from_nothing(cluster: Cluster) -> None:
-    """As when it is demoted and promoted before its agent has noticed: its data are of a member that is no more."""
+async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_store(cluster: Cluster) -> None:
+    """This happens if it is demoted and promoted before its agent notices. Its data belongs to a member that no longer
+    exists."""
     member = await cluster.new()
     await cluster.join(member)
     former = joining.held(member.config)
@@ -270,7 +271,7 @@ async def test_a_manager_that_was_taken_out_and_is_wanted_again_starts_from_noth
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
         await within(member.supervision, 15)
-    joining.removed(member.config)  # as the manager's process does then
+    joining.removed(member.config)  # the manager's process does this when it is removed
     assert not joining.begun(member.config)
     await member.stop()
     with pytest.raises(PermissionDenied, match="m2 does not have the manager role"):
@@ -296,10 +297,10 @@ async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster)
     assert len(await Membership(cluster.store.client).members()) == 3
 
 
-async def test_a_place_that_nobody_takes_is_given_to_the_next(
+async def test_an_unused_learner_is_replaced_by_the_next_joining_manager(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A manager that dies between asking for its place and starting etcd leaves a learner without a name."""
+    """A manager that dies after it was added, but before it started etcd, leaves a learner without a name."""
     monkeypatch.setattr(module, "LEARNER_TIME", 1.0)
     lost = await cluster.new()
     await cluster.ask(lost)("Raft.Join", JoinRaftRequest(peer_url=lost.config.peer_url))
@@ -308,7 +309,7 @@ async def test_a_place_that_nobody_takes_is_given_to_the_next(
     assert len(await Membership(cluster.store.client).members()) == 2
 
 
-async def test_an_only_manager_asks_nobody_whether_it_is_a_member(tmp_path: Path) -> None:
+async def test_a_sole_manager_does_not_ask_others_whether_it_is_a_member(tmp_path: Path) -> None:
     member = Group(tmp_path, new_root()).new_member()
     member.config.directory.mkdir(parents=True, exist_ok=True)
     (member.config.directory / "member").write_text("1")
@@ -327,8 +328,8 @@ async def test_an_only_manager_asks_nobody_whether_it_is_a_member(tmp_path: Path
     assert asked == [21]
 
 
-async def test_a_manager_that_nobody_tells_finds_out_that_it_is_a_member_no_more(cluster: Cluster) -> None:
-    """Its certificate is revoked when it is taken out, so that the others' etcds do not even speak to it."""
+async def test_a_manager_detects_its_removal_without_being_notified(cluster: Cluster) -> None:
+    """Its certificate is revoked when it is removed, so the other etcd members refuse to talk to it."""
     for _ in range(2):
         await cluster.join(await cluster.new())
     member = cluster.group.members[1]
@@ -337,7 +338,7 @@ async def test_a_manager_that_nobody_tells_finds_out_that_it_is_a_member_no_more
     )
     await member.stop()
     await Membership(cluster.store.client).remove("m2")
-    # Started from its data, it reaches nobody: its etcd waits for the others without end.
+    # When it starts from its old data, it reaches no member, and its etcd waits for them forever.
     cut_off = replace(member.config, peer_port=free_port(), initial_cluster=None)
     process = EtcdProcess(cut_off, manager_tls(new_root(), "m2", "127.0.0.1"))
     starting = asyncio.create_task(process.start())
@@ -351,7 +352,7 @@ async def test_a_manager_that_nobody_tells_finds_out_that_it_is_a_member_no_more
 
 
 async def eventually(cluster: Cluster, condition: Callable[[Node], bool]) -> None:
-    """Until the record of m2 is so."""
+    """Wait until the record of m2 meets the condition."""
     async with asyncio.timeout(15):
         while not condition(await cluster.node("m2")):  # noqa: ASYNC110
             await asyncio.sleep(0.05)

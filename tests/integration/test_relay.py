@@ -15,7 +15,7 @@ from node_agent.network.relay import Relay
 
 
 class Server:
-    """At an IPv4 address: says hello, then whatever it hears, and `bye` when its client has said all."""
+    """An IPv4 server that sends `hello`, echoes its input, and sends `bye` when the client has finished."""
 
     def __init__(self) -> None:
         self._listening = socket.create_server(("127.0.0.1", 0), backlog=512)
@@ -65,14 +65,14 @@ async def ask(port: int, text: bytes = b"you") -> bytes:
     reader, writer = await asyncio.open_connection("::1", port)
     try:
         writer.write(text)
-        with suppress(OSError):  # it was reset, and reading says so
+        with suppress(OSError):  # the connection was reset, so reading raises an error
             writer.write_eof()
         return await reader.read()
     finally:
         writer.close()
 
 
-async def test_all_is_carried_both_ways(relay: Relay, server: Server) -> None:
+async def test_data_is_proxied_both_ways(relay: Relay, server: Server) -> None:
     port = free_port()
     await relay.serve({("tcp", port): server.target})
     assert await ask(port) == b"hello you bye"
@@ -95,7 +95,7 @@ async def test_a_port_without_a_server_resets(relay: Relay) -> None:
         await ask(port)
 
 
-async def test_many_clients_have_a_process_of_their_own(
+async def test_many_clients_are_proxied_by_a_helper_process(
     relay: Relay, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "WITHIN", 60.0)
@@ -111,12 +111,12 @@ async def test_many_clients_have_a_process_of_their_own(
         assert relay.carried == here, "another process had them"
         await relay.serve({("tcp", other): server.target})
         while True:
-            with suppress(ConnectionResetError):  # it hears of it in a moment
+            with suppress(ConnectionResetError):  # the relay notices the change a moment later
                 try:
                     await ask(one)
                 except ConnectionRefusedError:
                     break
         relay.helper.close()  # as if it had died
         while relay.carried == here:
-            with suppress(ConnectionResetError):  # what it had taken goes with it
+            with suppress(ConnectionResetError):  # the helper's open connections die with it
                 assert await ask(other) == b"hello you bye"

@@ -48,7 +48,7 @@ async def test_created_container_waits_for_start(runtime: Conmon, make: Make, pa
     assert not await runtime.running(launch.task.id)
 
 
-async def test_a_container_is_not_taken_for_gone_by_an_agent_without_descriptors(
+async def test_an_agent_without_file_descriptors_does_not_report_a_container_as_gone(
     runtime: Conmon, make: Make, paths: Paths
 ) -> None:
     task_id = await run(runtime, make())
@@ -71,7 +71,7 @@ async def test_a_container_is_not_taken_for_gone_by_an_agent_without_descriptors
 async def test_a_device_by_its_name(
     runtime: Conmon, make: Make, paths: Paths, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A vendor's description of /dev/zero under another name, a file, a variable and hooks."""
+    """The vendor's CDI spec adds /dev/zero under another name, a file, a variable and hooks."""
     (tmp_path / "said").write_text("hello")
     edits = {
         "env": ["DRIVER=7"],
@@ -114,7 +114,7 @@ async def test_signals_reach_init(runtime: Conmon, make: Make, name: str) -> Non
         await runtime.kill(task_id, name)
 
 
-async def test_out_of_memory_is_told_apart(runtime: Conmon, make: Make) -> None:
+async def test_an_oom_kill_is_reported_as_such(runtime: Conmon, make: Make) -> None:
     limit = ResourceRequirements(limits=Resources(memory=16 << 20), swap=0)
     eat = 'x=$(/bin/tr "\\0" x < /dev/zero | /bin/head -c 200000000); echo "${#x}"'
     task_id = await run(runtime, make("/bin/sh", "-c", f"exec /bin/sh -c '{eat}'", resources=limit))
@@ -188,7 +188,7 @@ async def test_next_agent_adopts(runtime: Conmon, make: Make, paths: Paths) -> N
         after.close()
 
 
-async def test_ended_while_nobody_looked(runtime: Conmon, make: Make, paths: Paths) -> None:
+async def test_exit_while_the_agent_was_down(runtime: Conmon, make: Make, paths: Paths) -> None:
     os.mkfifo(make.rootfs / "tmp/f")
     launch = make("/bin/sh", "-c", "read x < /tmp/f; exit 21")
     pid = await runtime.create(launch)
@@ -233,7 +233,7 @@ async def test_adoption_after_the_monitor_was_killed(
 
 
 def command(pid: int) -> str:
-    """The name of a process; "" when it has ended."""
+    """Return the name of a process, or "" if it has exited."""
     try:
         return Path(f"/proc/{pid}/comm").read_text() if start_time(pid) else ""
     except OSError:
@@ -241,13 +241,14 @@ def command(pid: int) -> str:
 
 
 async def test_agent_killed_while_it_started_a_container(runtime: Conmon, make: Make, paths: Paths) -> None:
-    """It opened the FIFO and was gone: either init had written by then, or it has never run."""
+    """The agent opened runc's FIFO and then died. Either the container's init had already written to it, or the
+    container never ran."""
     for _ in range(12):
         launch = make("/bin/sh", "-c", "echo once; sleep 1000")
         task_id = launch.task.id
         pid = await runtime.create(launch)
         async with asyncio.timeout(DEADLINE):
-            while command(pid).startswith("runc:["):  # until init has come to the FIFO
+            while command(pid).startswith("runc:["):  # waits until init has reached the FIFO
                 os.close(os.open(paths.run / "runc" / task_id / "exec.fifo", os.O_RDONLY | os.O_NONBLOCK))
                 await asyncio.to_thread(os.sched_yield)
         ran = bool(command(pid))
@@ -264,7 +265,7 @@ async def test_agent_killed_while_it_started_a_container(runtime: Conmon, make: 
         await runtime.delete(task_id)
 
 
-async def test_reboot_leaves_nothing_known(paths: Paths) -> None:
+async def test_no_container_is_known_after_a_reboot(paths: Paths) -> None:
     runtime = Conmon(paths)
     assert await runtime.known() == ()
     with pytest.raises(NotFound):
@@ -274,8 +275,8 @@ async def test_reboot_leaves_nothing_known(paths: Paths) -> None:
     runtime.close()
 
 
-async def test_interrupted_creation_is_taken_back(runtime: Conmon, make: Make, paths: Paths) -> None:
-    """Cancelled at many moments: nothing is left, and the same task can be made afterwards."""
+async def test_interrupted_creation_is_rolled_back(runtime: Conmon, make: Make, paths: Paths) -> None:
+    """Creation is cancelled at many points. Nothing is left behind, and the same task can be created afterwards."""
     for step in range(12):
         launch = make()
         making = asyncio.ensure_future(runtime.create(launch))
@@ -310,7 +311,7 @@ async def test_command_that_cannot_run(runtime: Conmon, make: Make, argv: Sequen
 
 
 @pytest.mark.parametrize("name", ["nosuch", "bash", "/bin/bash"])
-async def test_runtime_that_is_none(runtime: Conmon, make: Make, name: str) -> None:
+async def test_unknown_runtime(runtime: Conmon, make: Make, name: str) -> None:
     launch = make()
     task = replace(launch.task, spec=replace(launch.task.spec, runtime=name))
     with pytest.raises(Invalid, match=r"not an OCI runtime on this node: it has .*runc"):
@@ -319,7 +320,7 @@ async def test_runtime_that_is_none(runtime: Conmon, make: Make, name: str) -> N
     assert await runtime.create(replace(launch, task=alias)) > 0
 
 
-async def test_mount_that_cannot_be(runtime: Conmon, make: Make) -> None:
+async def test_impossible_mount(runtime: Conmon, make: Make) -> None:
     mount = BindMount(source="/nonexistent/source", target="/data")
     with pytest.raises(Invalid, match="/nonexistent/source"):
         await runtime.create(make(launch={"mounts": (mount,)}))
@@ -345,7 +346,7 @@ async def test_delete_leaves_nothing(runtime: Conmon, make: Make, paths: Paths) 
     await runtime.delete(task_id)
 
 
-async def test_delete_of_host_pid_container_takes_its_children(runtime: Conmon, make: Make) -> None:
+async def test_deleting_a_host_pid_container_kills_its_children(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "setsid sleep 1000 & echo ready; wait", pids_mode="host")
     task_id = await run(runtime, launch)
     await said(runtime, make.paths, task_id, "ready")

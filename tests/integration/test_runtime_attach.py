@@ -25,7 +25,7 @@ READER = "(while echo .; do sleep 0.05; done) & read word || exit 3; exit 5"
 async def attached(
     runtime: Conmon, task_id: str, inputs: AsyncIterator[ExecInput], rows: int = 0, cols: int = 0
 ) -> tuple[bytes, bytes, bytes]:
-    """(exit code, stdout, stderr) of a container that starts when somebody is there."""
+    """Attach to a container, start it, and return (exit code, stdout, stderr)."""
 
     async def start() -> None:
         await runtime.attached(task_id)
@@ -59,7 +59,7 @@ async def test_input_reaches_the_process_and_ends(runtime: Conmon, make: Make) -
     assert (code, out.split()) == (b"0", [b"300001", b"end"])
 
 
-async def test_a_terminal_has_the_size_that_it_is_told(runtime: Conmon, make: Make) -> None:
+async def test_a_terminal_has_the_requested_size(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "read x; stty size; read y; stty size", tty=True, open_stdin=True)
     await runtime.create(launch)
     sized = asyncio.Event()
@@ -69,7 +69,7 @@ async def test_a_terminal_has_the_size_that_it_is_told(runtime: Conmon, make: Ma
         await sized.wait()
         yield ("resize", b"50x111")
         while await _size(runtime, launch.task.id) != "50 111":
-            pass  # a probe each time: it takes a while by itself
+            pass  # each iteration runs a probe, which provides the delay
         yield ("stdin", b"\n")
 
     async def start() -> None:
@@ -92,7 +92,7 @@ async def _size(runtime: Conmon, task_id: str) -> str:
     return text.strip()
 
 
-async def test_who_detaches_leaves_the_process_to_itself(runtime: Conmon, make: Make) -> None:
+async def test_detaching_leaves_the_process_running(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "read x; exit 5", open_stdin=True)
     task_id = launch.task.id
     await runtime.create(launch)
@@ -103,7 +103,7 @@ async def test_who_detaches_leaves_the_process_to_itself(runtime: Conmon, make: 
 
 
 async def _visited(runtime: Conmon, task_id: str, *inputs: ExecInput, stdin: bool) -> None:
-    """A client comes, sees a word of the process and goes without one."""
+    """Attach, read some of the process's output, and disconnect without sending anything."""
     async with asyncio.timeout(DEADLINE):
         events = await runtime.attach(task_id, rows=0, cols=0, inputs=given(*inputs), stdin=stdin)
         kind, _ = await anext(events)
@@ -116,7 +116,7 @@ async def _visited(runtime: Conmon, task_id: str, *inputs: ExecInput, stdin: boo
     [({}, False), ({"tty": True, "stdin_once": True}, False), ({"stdin_once": True}, True)],
     ids=["input stays open", "terminal", "who only watches"],
 )
-async def test_who_leaves_does_not_end_the_process(
+async def test_a_client_that_disconnects_does_not_end_the_process(
     runtime: Conmon, make: Make, spec: dict[str, bool], watches: bool
 ) -> None:
     launch = make("/bin/sh", "-c", READER, open_stdin=True, **spec)
@@ -130,7 +130,7 @@ async def test_who_leaves_does_not_end_the_process(
         assert [data async for kind, data in events if kind == "exit"] == [b"5"]
 
 
-async def test_input_for_one_client_ends_with_it(runtime: Conmon, make: Make) -> None:
+async def test_stdin_once_closes_the_input_with_its_client(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", READER, open_stdin=True, stdin_once=True)
     await runtime.create(launch)
     await runtime.start(launch.task.id)
@@ -138,7 +138,7 @@ async def test_input_for_one_client_ends_with_it(runtime: Conmon, make: Make) ->
     assert (await ended(runtime, launch.task.id)).code == 3
 
 
-async def test_a_client_may_come_while_the_container_is_being_made(
+async def test_a_client_can_attach_while_the_container_is_being_created(
     runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     launch, start = make("/bin/true"), conmon.start
@@ -165,7 +165,7 @@ async def test_a_client_may_come_while_the_container_is_being_made(
     assert visit.result() == [b"0"]
 
 
-async def test_what_has_ended_cannot_be_attached_to(runtime: Conmon, make: Make) -> None:
+async def test_an_exited_container_cannot_be_attached_to(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/true")
     await runtime.create(launch)
     await runtime.start(launch.task.id)

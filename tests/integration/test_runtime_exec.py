@@ -1,4 +1,4 @@
-"""Commands in running containers: streams, terminals, ends, and health probes."""
+"""Exec in running containers: streams, terminals, exits, and health probes."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def given(*inputs: ExecInput) -> AsyncIterator[ExecInput]:
 async def execute(
     runtime: Conmon, task_id: str, request: ExecRequest, *inputs: ExecInput
 ) -> tuple[int, bytes, bytes]:
-    """(exit code, stdout, stderr)."""
+    """Run a command in the container, and return (exit code, stdout, stderr)."""
     streams = {"stdout": bytearray(), "stderr": bytearray(), "exit": bytearray()}
     async with asyncio.timeout(DEADLINE):
         async for kind, data in await runtime.exec(task_id, request, given(*inputs)):
@@ -132,7 +132,7 @@ async def test_terminal(runtime: Conmon, make: Make) -> None:
             if b"xterm" in text:
                 ready.set()
     assert last == ("exit", b"0")
-    # The word comes twice: its echo, once, and the answer.
+    # The word appears twice: once as the terminal's echo, and once in the response.
     assert text.replace(b"\r", b"") == b"33 111\ntty\nxterm\nword\ngot word\n0"
 
 
@@ -176,7 +176,7 @@ async def only_init(runtime: Conmon, make: Make, task_id: str, before: Sequence[
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_cancelling_kills_everything_of_it(runtime: Conmon, make: Make, tty: bool) -> None:
+async def test_cancelling_kills_all_of_its_processes(runtime: Conmon, make: Make, tty: bool) -> None:
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
 
@@ -200,7 +200,7 @@ async def test_cancelling_kills_everything_of_it(runtime: Conmon, make: Make, tt
 
 @pytest.mark.parametrize("held_up", [0.0, 0.15])
 async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatch, held_up: float) -> None:
-    """Also by an agent that is held up between its look at the runtime's children and its signals."""
+    """This also holds if the agent is delayed between listing the runtime's children and signalling them."""
     look = execs.Exec._leaders
     monkeypatch.setattr(execs.Exec, "_leaders", lambda self: (look(self), time.sleep(held_up))[0])
     task_id = await run(runtime, make())
@@ -229,8 +229,8 @@ async def test_container_that_ends_under_an_exec(runtime: Conmon, make: Make) ->
 
 
 @pytest.mark.parametrize("tty", [False, True])
-async def test_detached_goes_on(runtime: Conmon, make: Make, tty: bool) -> None:
-    """It says more than a pipe holds, which nobody reads, and goes on."""
+async def test_detached_keeps_running(runtime: Conmon, make: Make, tty: bool) -> None:
+    """The command writes more than a pipe can hold, and must not block although its output is never read."""
     task_id = await run(runtime, make())
     script = "echo first; seq 100000; while [ ! -e /tmp/go ]; do sleep 0.05; done; touch /tmp/done"
     code, _, _ = await execute(runtime, task_id, shell(script, tty=tty), ("detach", b""))

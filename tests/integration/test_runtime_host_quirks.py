@@ -30,7 +30,7 @@ async def shell(runtime: Conmon, make: Make, script: str, **spec) -> str:
 async def test_oom_kill_is_reported_after_the_cgroup_was_removed(
     runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """systemd removes an empty scope at once, and conmon then misses the kill."""
+    """systemd removes an empty scope immediately, and conmon then misses the kill."""
     end = Container._end
 
     def too_late(container: Container, code: int, finished: float) -> None:

@@ -26,7 +26,7 @@ _TASKS = 6
 
 
 def launches(paths: Paths, rootfs: Path) -> Sequence[Launch]:
-    """Half of them run on, half of them end by themselves with a code of their own."""
+    """Half of the containers keep running. The others exit, each with its own exit code."""
     return [
         Launch(
             task=Task(
@@ -48,7 +48,7 @@ def launches(paths: Paths, rootfs: Path) -> Sequence[Launch]:
 
 
 async def live(paths: Paths, rootfs: Path) -> None:
-    """The victim: make, start and remove containers, over and over."""
+    """The process that gets killed: it creates, starts and removes containers in a loop."""
     runtime = Conmon(paths)
 
     async def one(launch: Launch) -> None:
@@ -78,7 +78,7 @@ async def test_killed_at_any_moment(runtime: Conmon, paths: Paths, rootfs: Path,
     assert victim.stdout is not None
     async with asyncio.timeout(DEADLINE):
         await victim.stdout.readline()
-    await asyncio.sleep(moment)  # the moment is the test's subject
+    await asyncio.sleep(moment)  # the test varies this delay to hit different points
     victim.send_signal(signal.SIGKILL)
     await victim.wait()
 
@@ -98,7 +98,7 @@ async def test_killed_at_any_moment(runtime: Conmon, paths: Paths, rootfs: Path,
 
 
 def left_behind(mark: str) -> list[str]:
-    """Command lines of living processes that name the directory."""
+    """Return the command lines of live processes that mention the directory."""
     found: list[str] = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdecimal():

@@ -44,7 +44,7 @@ async def test_streams_and_times(runtime: Conmon, make: Make) -> None:
     assert [line.data for line in await follow(make.paths, task_id, stdout=False)] == [b"err\n"]
 
 
-async def test_last_words_are_there_when_wait_returns(runtime: Conmon, make: Make) -> None:
+async def test_the_last_lines_are_in_the_log_when_wait_returns(runtime: Conmon, make: Make) -> None:
     for _ in range(5):
         task_id = await run(runtime, make("/bin/sh", "-c", "seq 20000"))
         await ended(runtime, task_id)
@@ -63,7 +63,8 @@ async def test_long_line_comes_in_pieces(runtime: Conmon, make: Make) -> None:
 
 
 async def test_rotation_loses_nothing(runtime: Conmon, make: Make) -> None:
-    """801 lines, the log rotated all the while, one reader following and one reading afterwards."""
+    """The container writes 801 lines while the log is rotated continuously. One reader follows, and another reads
+    afterwards."""
     os.mkfifo(make.rootfs / "tmp/go")
     script = "read x < /tmp/go; for i in $(seq 801); do echo line $i; [ $((i % 50)) = 0 ] && sleep 0.01; done; true"
     task_id = await run(runtime, make("/bin/sh", "-c", script))
@@ -105,7 +106,7 @@ async def test_rotation_keeps_no_more_files_than_asked_for(runtime: Conmon, make
 
 
 async def test_interrupted_rotation_is_repaired(runtime: Conmon, make: Make) -> None:
-    """The agent was killed between the rename and its word to conmon."""
+    """The agent was killed after it renamed the log, but before it told conmon to reopen it."""
     os.mkfifo(make.rootfs / "tmp/go")
     task_id = await run(runtime, make("/bin/sh", "-c", "echo one; read x < /tmp/go; echo two"))
     await containers.said(runtime, make.paths, task_id, "one")

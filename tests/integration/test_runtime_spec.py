@@ -35,7 +35,7 @@ runtime, make = containers.runtime, containers.make
 
 
 async def shell(runtime: Conmon, make: Make, script: str, **spec: Any) -> str:
-    """What a shell script prints in a container of this spec."""
+    """Run a shell script in a container with this spec, and return its output."""
     return await output(runtime, make.paths, make("/bin/sh", "-c", script, **spec))
 
 
@@ -115,7 +115,7 @@ async def test_init_is_the_first_process(runtime: Conmon, make: Make) -> None:
 async def test_signals_are_as_a_program_expects_them(runtime: Conmon, make: Make) -> None:
     text = await shell(runtime, make, "grep -E 'Sig(Ign|Blk)' /proc/self/status; umask")
     _, blocked, _, ignored, umask = text.split()
-    # Signals 32 and 33 are the C library's own: whatever was started by its posix_spawn (make does) ignores them.
+    # The C library reserves signals 32 and 33. Processes started by its posix_spawn, as make does, ignore them.
     assert (int(blocked, 16), int(ignored, 16) & ~(0b11 << 31), umask) == (0, 0, "0022")
 
 
@@ -185,7 +185,7 @@ async def test_seccomp_refuses(runtime: Conmon, make: Make, call: str, denied: b
         assert free == "fine\n"
 
 
-async def test_seccomp_profile_of_ones_own(runtime: Conmon, make: Make) -> None:
+async def test_a_custom_seccomp_profile_applies(runtime: Conmon, make: Make) -> None:
     rule = '{"names":["mkdir","mkdirat"],"action":"SCMP_ACT_ERRNO","errnoRet":7}'
     profile = f'{{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{rule}]}}'
     text = await shell(
@@ -202,7 +202,7 @@ async def test_descriptor_limits(runtime: Conmon, make: Make) -> None:
     assert await shell(runtime, make, "ulimit -Sn; ulimit -Hn", ulimits=ulimits) == "2000\n3000\n"
 
 
-async def test_what_is_mounted_below_a_read_only_bind(runtime: Conmon, make: Make, tmp_path: Path) -> None:
+async def test_mounts_below_a_read_only_bind(runtime: Conmon, make: Make, tmp_path: Path) -> None:
     below = tmp_path / "below"
     below.mkdir()
     mounts.mount("tmpfs", below, "tmpfs")
@@ -438,7 +438,7 @@ def disk() -> str:
 
 
 @pytest.mark.parametrize("names", ["a device", "a disk"])
-async def test_limits_change_for_a_container_that_names(names: str, runtime: Conmon, make: Make) -> None:
+async def test_limits_of_a_running_container_can_change(names: str, runtime: Conmon, make: Make) -> None:
     if names == "a device":
         launch = make(devices=(DeviceMapping(path_on_host="/dev/null", path_in_container="/dev/mine"),))
     else:

@@ -47,7 +47,7 @@ NODE = Node(id="node1", description=NodeDescription(hostname="host1"))
 
 @pytest.fixture
 def lower(lab: Lab) -> Path:
-    """An image's root: /data with files of all kinds, passwd, a link that tries to lead out."""
+    """An image's root: /data with files of all kinds, passwd, and a symlink that points outside the image."""
     root = lab.directory / "lower"
     (root / "data" / "sub").mkdir(parents=True)
     (root / "data" / "file").write_text("content")
@@ -126,7 +126,8 @@ async def test_the_writable_layer_lies_over_the_image(lab: Lab, storage: Storage
 async def test_a_container_keeps_its_files_from_one_run_to_the_next(
     lab: Lab, storage: Storage, lower: Path
 ) -> None:
-    """They are there before the first run, are shared by whoever has them mounted, and go when they are told to."""
+    """The files exist before the first run, are shared by everything that mounts them, and are deleted only on
+    request."""
     made = replace(task("c1", mounts=(Mount(source="kept", target="/v"),)), layer="c1")
     root, _ = await prepare(storage, lower, made)
     (root / "before").write_text("copied in")
@@ -151,7 +152,9 @@ async def test_a_container_keeps_its_files_from_one_run_to_the_next(
     assert not lab.paths.task_state("c1").exists()
 
 
-async def test_what_was_never_run_goes_when_nobody_knows_it(lab: Lab, storage: Storage, lower: Path) -> None:
+async def test_files_of_an_unknown_container_that_never_ran_are_removed(
+    lab: Lab, storage: Storage, lower: Path
+) -> None:
     for container in ("c1", "c2"):
         await prepare(storage, lower, replace(task(container), layer=container))
     os.utime(lab.paths.task_state("c1") / "unused", (0, 0))
@@ -192,7 +195,7 @@ async def test_a_new_volume_gets_the_images_content(lab: Lab, storage: Storage, 
         storage.uses.inspect("db")
 
 
-async def test_a_copy_cut_short_is_done_again(lab: Lab, lower: Path) -> None:
+async def test_an_interrupted_copy_is_repeated(lab: Lab, lower: Path) -> None:
     store = VolumeStore(lab.paths.state / "volumes")
     store.create(LocalVolume(name="db"))
     home = lab.paths.state / "volumes" / "db"
@@ -229,8 +232,8 @@ async def test_nocopy_links_and_missing_targets(storage: Storage, lower: Path) -
     await storage.forget("t1")
 
 
-async def test_a_folder_of_an_image_is_mounted_alone(lab: Lab, storage: Storage, lower: Path) -> None:
-    """An image's mount is a bind of its root by the time that it comes here."""
+async def test_an_image_subdirectory_can_be_mounted(lab: Lab, storage: Storage, lower: Path) -> None:
+    """At this stage, an image mount has already become a bind mount of the image's root."""
     mount = Mount(type="bind", source=str(lower), target="/d", read_only=True, volume_subpath="data")
     _, made = await prepare(storage, lower, task(mounts=(mount,)))
     assert names(made["/d"].source) == names(str(lower / "data"))
@@ -241,7 +244,7 @@ async def test_a_folder_of_an_image_is_mounted_alone(lab: Lab, storage: Storage,
     await storage.forget("t2")
 
 
-async def test_anonymous_volumes_go_with_their_task(lab: Lab, storage: Storage, lower: Path) -> None:
+async def test_anonymous_volumes_are_removed_with_their_task(lab: Lab, storage: Storage, lower: Path) -> None:
     image = replace(IMAGE, volumes=("/data", "/covered"))
     wanted = task(mounts=(Mount(type="tmpfs", target="/covered"), Mount(target="/anon")))
     _, made = await prepare(storage, lower, wanted, image)
@@ -341,7 +344,7 @@ async def test_a_target_twice(storage: Storage, lower: Path) -> None:
     await storage.forget("t1")
 
 
-async def test_a_subpath_cannot_be_led_out_of_its_volume(lab: Lab, storage: Storage, lower: Path) -> None:
+async def test_a_subpath_cannot_escape_its_volume(lab: Lab, storage: Storage, lower: Path) -> None:
     data = Path(storage.uses.create(LocalVolume(name="v")).mountpoint)
     (data / "in").mkdir()
     (data / "in" / "here").touch()
@@ -394,7 +397,7 @@ async def test_volumes_from_elsewhere(lab: Lab, storage: Storage, lower: Path) -
     assert not mounts.mounts_below(lab.paths.state)
 
 
-async def test_a_volume_is_mounted_by_its_present_options(lab: Lab, storage: Storage, lower: Path) -> None:
+async def test_a_volume_is_mounted_with_its_current_options(lab: Lab, storage: Storage, lower: Path) -> None:
     for name in ("old", "new"):
         (lab.directory / name).mkdir()
         (lab.directory / name / name).touch()
@@ -414,7 +417,7 @@ async def test_a_volume_is_mounted_by_its_present_options(lab: Lab, storage: Sto
         await storage.forget(each)
 
 
-async def test_shares_get_their_servers_address_and_keep_their_password(
+async def test_network_shares_get_the_servers_address_and_errors_hide_their_password(
     storage: Storage, lower: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[tuple[str, str]] = []
@@ -446,7 +449,7 @@ async def test_shares_get_their_servers_address_and_keep_their_password(
 
 
 @pytest.mark.parametrize(("source", "target"), [("app.conf", "/etc/app.conf"), ("users", "/etc/passwd")])
-async def test_a_file_that_is_not_there_becomes_no_folder(
+async def test_a_missing_bind_file_is_not_created_as_a_directory(
     lab: Lab, storage: Storage, lower: Path, source: str, target: str
 ) -> None:
     missing = lab.directory / source
@@ -455,7 +458,7 @@ async def test_a_file_that_is_not_there_becomes_no_folder(
     assert not missing.exists()
 
 
-async def test_dockers_socket_is_that_of_the_manager_here(lab: Lab, lower: Path) -> None:
+async def test_dockers_socket_leads_to_the_local_manager(lab: Lab, lower: Path) -> None:
     own = lab.directory / "engine.sock"
     storage = Storage(replace(lab.paths, engine_socket=own), NODE)
     wanted = task(
@@ -472,7 +475,7 @@ async def test_dockers_socket_is_that_of_the_manager_here(lab: Lab, lower: Path)
     await storage.forget("t1")
 
 
-async def test_dockers_volumes_are_ours_where_docker_is_not(
+async def test_dockers_volume_directory_leads_to_pyswarms_without_docker(
     lab: Lab, storage: Storage, lower: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "_DOCKERS_DATA", tmp_path / "docker")
@@ -649,7 +652,7 @@ async def test_no_secret_without_a_tmpfs(lab: Lab, lower: Path) -> None:
         await prepare(Storage(paths, NODE), lower, task())
 
 
-def test_the_tmpfs_is_ours_alone(lab: Lab) -> None:
+def test_the_tmpfs_is_private(lab: Lab) -> None:
     run = lab.directory / "own"
     tmpfs.ensure(run)
     (run / "kept").touch()
@@ -721,7 +724,7 @@ def test_copy_tree_of_a_socket_and_devices(lab: Lab) -> None:
     assert (target / "broken").readlink() == Path("/nowhere")
 
 
-def test_a_volume_that_found_no_room_leaves_nothing(tmp_path: Path) -> None:
+def test_a_volume_that_fills_the_disk_leaves_nothing(tmp_path: Path) -> None:
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "small", str(tmp_path)], check=True)
     try:
         with pytest.raises(OSError, match="No space left"):
@@ -734,7 +737,7 @@ def test_a_volume_that_found_no_room_leaves_nothing(tmp_path: Path) -> None:
         subprocess.run(["umount", str(tmp_path)], check=True)
 
 
-def test_mount_points_have_any_letters(tmp_path: Path) -> None:
+def test_mount_points_can_contain_any_characters(tmp_path: Path) -> None:
     place = tmp_path / "les données"
     place.mkdir()
     mounts.mount("small", place, "tmpfs")

@@ -1,5 +1,5 @@
-"""Three etcds, killed and stopped at random moments, while managers write, watch and lead: nothing is lost,
-nothing is seen twice, and no two lead at once as far as the store is concerned."""
+"""Three etcd members are killed and paused at random while managers write, watch and lead. No write is lost, no event
+is seen twice, and the store never accepts writes from two leaders at once."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def group(tmp_path: Path) -> AsyncGenerator[Group, None]:
 
 @dataclass
 class Record:
-    """What the actors saw."""
+    """The observations of the writers, watchers and candidates."""
 
     acknowledged: dict[str, int] = field(default_factory=dict[str, int])
     """Task id -> revision, of commits that returned."""
@@ -48,7 +48,7 @@ class Record:
     """Acknowledged increments of the shared counter."""
     doubted: int = 0
     reigns: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
-    """(candidate, create revision of its key) of each lead."""
+    """(candidate, create revision of its key) for each term of leadership."""
 
 
 async def write(store: EtcdStore, record: Record, name: str) -> None:
@@ -71,8 +71,8 @@ def raise_if_cancelled() -> None:
 
 
 async def count(store: EtcdStore, record: Record) -> None:
-    """Increment a counter under the lead, as the controller writes: fenced, compare-and-set, reading again
-    after every doubt."""
+    """Increment a counter while leading, as the controller writes: with fencing and compare-and-set, and reading again
+    after every unknown outcome."""
     name = f"candidate{id(store)}"
     while True:
         async with store.campaign(name) as leadership:
@@ -113,7 +113,7 @@ async def watch(store: EtcdStore, record: Record, after: int) -> None:
 
 
 async def disturb(members: list[Member], chance: random.Random) -> None:
-    """One fault at a time, so that a majority can always come back."""
+    """Inject one fault at a time, so that a majority can always recover."""
     for _ in range(FAULTS):
         await asyncio.sleep(chance.uniform(0.2, 1.2))
         pid = chance.choice(members).process.pid
@@ -132,7 +132,7 @@ async def disturb(members: list[Member], chance: random.Random) -> None:
 
 
 async def settled(store: EtcdStore) -> int:
-    """The revision of a last write, once the store answers again."""
+    """Wait until the store responds again, make a last write, and return its revision."""
     async with asyncio.timeout(20):
         while True:
             with contextlib.suppress(Unavailable):

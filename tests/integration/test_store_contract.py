@@ -1,4 +1,4 @@
-"""The stores' contract over real etcd."""
+"""The contract of all stores, tested against a real etcd."""
 
 from __future__ import annotations
 
@@ -58,11 +58,11 @@ async def backing(tmp_path: Path, root: KeyPair) -> AsyncGenerator[Backing, None
 
 
 class TestEtcdStore(StoreContract):
-    """Sealed, as managers have it."""
+    """The store is encrypted, as on a manager."""
 
 
-async def test_what_was_written_before_stores_were_sealed_is_read(tmp_path: Path, root: KeyPair) -> None:
-    """And what is sealed cannot be read without the key, nor with another."""
+async def test_objects_stored_before_encryption_was_added_can_be_read(tmp_path: Path, root: KeyPair) -> None:
+    """Encrypted objects cannot be read without the key, or with another key."""
     member = Member(tmp_path, root)
     try:
         await member.start()
@@ -85,7 +85,7 @@ async def test_what_was_written_before_stores_were_sealed_is_read(tmp_path: Path
 async def test_a_commit_of_unknown_outcome_does_not_happen_after_the_next_read(
     tmp_path: Path, root: KeyPair
 ) -> None:
-    """It may happen before; the read shows it then. Later it would make a liar of the reader."""
+    """The commit may be applied before the read, which then shows it. Applying it later would make the read stale."""
     member = Member(tmp_path, root)
     try:
         await member.start()
@@ -120,10 +120,10 @@ async def test_a_commit_of_unknown_outcome_does_not_happen_after_the_next_read(
         await member.stop()
 
 
-async def test_a_candidate_whose_lease_ran_out_before_it_stood_stands_with_another(
+async def test_a_candidate_whose_lease_expired_before_it_campaigned_gets_a_new_lease(
     tmp_path: Path, root: KeyPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its process is held up between the two steps, on a machine that is busy with starting it."""
+    """Its process is delayed between the two steps, as can happen on a busy machine."""
     member = Member(tmp_path, root)
     try:
         await member.start()
@@ -146,7 +146,7 @@ async def test_a_candidate_whose_lease_ran_out_before_it_stood_stands_with_anoth
         await member.stop()
 
 
-async def test_the_lead_of_a_store_that_has_grown_hangs_on_a_longer_lease(
+async def test_leadership_moves_to_a_longer_lease_when_the_store_grows(
     tmp_path: Path, root: KeyPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(etcd_election, "_SIZE_CHECK", 0.05)
@@ -183,7 +183,7 @@ async def test_a_barrier_refuses_what_was_sent_before_and_not_what_is_sent_after
         store, other = member.store(), member.store()
         async with store.campaign("one", ttl=30) as leadership:
             fence = leadership.fence
-            # As it would lie in some queue of etcd's while its sender gives up.
+            # Simulates a transaction that is still queued in etcd when its sender gives up.
             delayed = store._transaction([Put(task("late"))], [], fence)  # pyright: ignore[reportPrivateUsage]
             store._doubtful.add(fence.key)  # pyright: ignore[reportPrivateUsage]
             await store.list()
@@ -211,7 +211,7 @@ _NAMES = ("a", "b", "c")
 
 
 def _random_changes(chance: random.Random, known: dict[tuple[str, str], Object]) -> list[Change]:
-    """One to four changes of few objects and fewer names, right and wrong ones."""
+    """Return one to four changes, valid and invalid, to a few objects that compete for even fewer names."""
     changes: list[Change] = []
     for id in chance.sample("12345", chance.randint(1, 4)):
         new = (
@@ -231,7 +231,7 @@ def _random_changes(chance: random.Random, known: dict[tuple[str, str], Object])
 
 
 async def _written(store: Store, changes: Sequence[Change], fence: Fence | None) -> bool:
-    """Whether it was accepted. (Of several things that are wrong with it, either may be told.)"""
+    """Return whether the commit was accepted. If it has several faults, the stores may report different ones."""
     try:
         await store.commit(changes, fence)
     except (StaleWrite, Deposed):
@@ -245,7 +245,8 @@ def _plain(objects: Iterable[Object]) -> list[Object]:
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_memory_and_etcd_answer_alike(backing: Backing, seed: int) -> None:
-    """The fake is verified: random commits have the same outcome on both, and watches show the same."""
+    """This verifies the fake store: random commits have the same outcome on both stores, and watches yield the same
+    events."""
     chance = random.Random(seed)
     pair: tuple[Store, Store] = (backing.connect(), MemoryStore())
     batches: list[list[list[tuple[str, str, Object | None]]]] = [[], []]

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.root
 async def test_a_lease_outlasts_its_time_while_it_is_renewed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seldom: float
 ) -> None:
-    """Between rare renewals nothing waits for an answer: that would wake an idle machine for nothing."""
+    """With rare renewals, no stream stays open between them, because that would wake an idle machine needlessly."""
     monkeypatch.setattr(etcd_lease, "SELDOM", seldom)
     group = Group(tmp_path, new_root())
     try:
@@ -36,7 +36,7 @@ async def test_a_lease_outlasts_its_time_while_it_is_renewed(
         await group.close()
 
 
-async def test_a_lease_of_minutes_is_not_held_for_that_of_a_process_that_hangs(
+async def test_a_long_lease_is_not_mistaken_for_a_hung_process(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(etcd_lease, "HUNG", 1.5)

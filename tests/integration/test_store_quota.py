@@ -36,7 +36,7 @@ async def member(tmp_path: Path) -> AsyncGenerator[Member, None]:
 
 
 async def overwrite(store: EtcdStore, times: int) -> str:
-    """Write one object again and again, its history grows; the error that ends it, "" if none does."""
+    """Overwrite one object repeatedly, so that its history grows. Returns the error that stops this, or ""."""
     found = await store.get("config", "c")
     config = found if isinstance(found, Config) else Config(id="c", spec=ConfigSpec(name="c"))
     for number in range(times):

@@ -33,11 +33,11 @@ async def _save(backups, repository, data, still, keep, provisional=False) -> st
     return snapshot
 
 
-async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
+async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     backups, data = VolumeBackups(tmp_path / "volumes"), tmp_path / "volumes" / "data" / "_data"
     data.mkdir(parents=True)
     _fill(os.fsencode(data))
-    for name in ("hole", "sym"):  # restic fills holes, and knows links to names in UTF-8 alone
+    for name in ("hole", "sym"):  # restic fills holes, and supports only symlinks with UTF-8 targets
         (data / name).unlink()
     repository = Repository(
         to=str(tmp_path / "backups"), secret="\ufeff# ours\r\n\r\nRESTIC_PASSWORD=secret\r\n", volume="data"
@@ -87,7 +87,7 @@ def _die_at_work(repository: Repository, cache: Path, *command: str) -> None:
 
 
 async def test_a_first_backup_with_a_newer_restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """From 0.17 on it has an exit code of its own where there is no repository."""
+    """From 0.17 on, restic has a separate exit code for a missing repository."""
     program = tmp_path / "bin" / "restic"
     program.parent.mkdir()
     own = shutil.which("restic")

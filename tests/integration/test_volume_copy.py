@@ -1,6 +1,6 @@
 """Full and incremental volume copies preserve names, owners, times, links, holes and extended attributes."""
 
-# Names here are of any bytes, which pathlib does not take.
+# File names here are arbitrary bytes, which pathlib does not accept.
 # ruff: noqa: PTH101, PTH102, PTH103, PTH104, PTH108, PTH115, PTH118, PTH120, PTH211
 
 from __future__ import annotations
@@ -55,7 +55,8 @@ def _fill(root: bytes) -> None:
 
 
 def _change(root: bytes) -> None:
-    """What a service may do between two passes: files that become directories, and links that lead out."""
+    """Make the changes that a service might make between two passes, such as files that become directories, and
+    symlinks that point outside."""
     for name in (b"own", b"a", b"new\nline"):
         os.unlink(root + b"/" + name)
     shutil.rmtree(root + b"/d1")
@@ -69,7 +70,7 @@ def _change(root: bytes) -> None:
 
 
 def _seen(root: Path) -> dict[bytes, object]:
-    """All that can be told of the files below a directory, and of itself."""
+    """Return all content and metadata of a directory and the files below it."""
     found: dict[bytes, object] = {}
     top = os.fsencode(root)
     for directory, directories, files in os.walk(top):
@@ -90,7 +91,7 @@ def _seen(root: Path) -> dict[bytes, object]:
     return found
 
 
-async def test_a_copy_in_passes_is_the_volume(tmp_path: Path) -> None:
+async def test_a_copy_in_passes_equals_the_volume(tmp_path: Path) -> None:
     here, there = tmp_path / "here", tmp_path / "there"
     here.mkdir()
     _fill(os.fsencode(here))
@@ -106,8 +107,8 @@ async def test_a_copy_in_passes_is_the_volume(tmp_path: Path) -> None:
     assert await digest(there) == await digest(here)
 
 
-async def test_a_copy_of_a_moment(tmp_path: Path) -> None:
-    """What is written after it is not in the copy, though that is sent only then."""
+async def test_a_point_in_time_copy(tmp_path: Path) -> None:
+    """Writes after the snapshot are not in the copy, although the copy is sent after them."""
     here, there = tmp_path / "here", tmp_path / "there"
     here.mkdir()
     _fill(os.fsencode(here))
@@ -132,7 +133,7 @@ async def test_a_copy_of_a_moment(tmp_path: Path) -> None:
     assert not (tmp_path / "sent" / "still.tar").exists()
 
 
-async def test_a_file_that_is_there_between_two_lists_alone_does_not_stay_in_the_copy(tmp_path):
+async def test_a_file_that_exists_only_between_two_listings_does_not_stay_in_the_copy(tmp_path):
     here, there = tmp_path / "here", tmp_path / "there"
     here.mkdir()
     sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
@@ -148,8 +149,8 @@ async def test_a_file_that_is_there_between_two_lists_alone_does_not_stay_in_the
     assert _seen(there) == _seen(here)
 
 
-async def test_what_changes_under_the_copy_comes_with_the_next_pass(tmp_path: Path) -> None:
-    """A file that shrinks while it is read, and others that come and go."""
+async def test_changes_during_the_copy_arrive_with_the_next_pass(tmp_path: Path) -> None:
+    """One file shrinks while it is read, and others are created and deleted."""
     here, there, over = tmp_path / "here", tmp_path / "there", threading.Event()
     here.mkdir()
     (here / "shrinks").write_bytes(b"x" * 30_000_000)
@@ -193,12 +194,12 @@ fallocate -l 20M "$2/data/bad"
 for piece in $(seq 0 159); do printf x | dd of="$2/data/bad" bs=128K seek=$piece conv=notrunc status=none; done
 umount "$2"
 """
-"""Writes a file in so many pieces that their list takes blocks of its own."""
+"""Writes a file in so many extents that the extent list needs its own disk blocks."""
 
 
 @pytest.fixture
 def damaged(tmp_path: Path) -> Iterator[Path]:
-    """A directory with a file `bad` that can be read in part alone."""
+    """A directory with a file `bad` that can be read only partly."""
     disk, here = tmp_path / "disk", tmp_path / "mounted"
     here.mkdir()
     with disk.open("wb") as file:
@@ -208,7 +209,8 @@ def damaged(tmp_path: Path) -> Iterator[Path]:
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
     call("mkfs.ext4", "-q", "-b", "1024", str(disk))
-    # Where nobody sees it: a mount namespace that another test makes meanwhile would keep the disk mounted.
+    # Mount in a private namespace. Otherwise a mount namespace that another test creates meanwhile would keep the disk
+    # mounted.
     call("unshare", "--mount", "sh", "-ec", IN_PIECES, "sh", str(disk), str(here))
     interior = call("debugfs", "-R", "dump_extents -n /data/bad", str(disk)).splitlines()
     with disk.open("r+b") as file:
@@ -220,8 +222,8 @@ def damaged(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("in_use", [True, False])
-async def test_a_file_that_cannot_be_read_is_no_copy(damaged: Path, tmp_path: Path, in_use: bool) -> None:
-    """It would have the length and times of the original, with zeros for what is missing."""
+async def test_an_unreadable_file_fails_the_copy(damaged: Path, tmp_path: Path, in_use: bool) -> None:
+    """Otherwise its copy would have the original's length and times, with zeros in place of the unreadable data."""
 
     @asynccontextmanager
     async def still() -> AsyncGenerator[None]:

@@ -24,7 +24,7 @@ CLOCK = SystemClock()
 
 
 class Pair:
-    """Two nodes of one cluster, and a third that nobody expects."""
+    """Two nodes of one cluster, and a third node that neither expects."""
 
     def __init__(self, directory: Path) -> None:
         root = pki.create_root(CLOCK.now())
@@ -77,7 +77,7 @@ async def test_passes_go_from_node_to_node(pair: Pair) -> None:
     assert await digest(pair.there) == await digest(pair.here)
 
 
-async def test_only_the_two_that_are_meant_talk(pair: Pair) -> None:
+async def test_only_the_two_expected_nodes_can_connect(pair: Pair) -> None:
     async with pair.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
         assert await pair.reach(node="three") is None, "the other end is not who was meant"
         stranger = await pair.reach(sender="three")
@@ -88,7 +88,7 @@ async def test_only_the_two_that_are_meant_talk(pair: Pair) -> None:
     assert await pair.reach(sender="three", node="three") is None, "nobody listens when nothing is expected"
 
 
-async def test_what_breaks_off_is_no_pass(pair: Pair) -> None:
+async def test_an_interrupted_pass_fails(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
@@ -98,7 +98,7 @@ async def test_what_breaks_off_is_no_pass(pair: Pair) -> None:
             await taking
 
 
-async def test_the_end_that_fails_says_why(pair: Pair) -> None:
+async def test_the_failing_side_reports_the_cause(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
@@ -109,7 +109,7 @@ async def test_the_end_that_fails_says_why(pair: Pair) -> None:
             await taking
 
 
-async def test_a_pass_that_nobody_takes_any_more_ends(pair: Pair) -> None:
+async def test_a_pass_ends_when_its_receiver_is_gone(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
@@ -119,8 +119,8 @@ async def test_a_pass_that_nobody_takes_any_more_ends(pair: Pair) -> None:
                 await pair.ends["one"].send(connection, pair.sender, made)
 
 
-async def test_pieces_come_where_there_is_no_way(pair: Pair, tmp_path: Path) -> None:
-    """As managers pass them on: the target listens in vain."""
+async def test_data_is_relayed_when_no_direct_connection_works(pair: Pair, tmp_path: Path) -> None:
+    """The managers relay the data, and no connection arrives at the target's listener."""
     moves = VolumeMoves(tmp_path / "volumes", lambda name: (), CLOCK)
     moves.direct = pair.ends["two"]
     pieces = pair.sender.send("1")

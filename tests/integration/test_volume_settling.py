@@ -22,7 +22,7 @@ pytestmark = pytest.mark.root
 
 
 class Host:
-    """The volumes of one machine, without its tasks."""
+    """The volumes of one machine, without real tasks."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -34,7 +34,7 @@ class Host:
         return self.root / name / "_data" / "who"
 
     def write(self, text: str) -> None:
-        """As a task does that has the volume."""
+        """Write to the volume, as a task that mounts it would."""
         VolumeStore(self.root).create(LocalVolume(name="data"))
         self.copies.taken(["data"], Task(id="t"))
         self.file().write_text(text)
@@ -54,7 +54,7 @@ async def _copied(source: Host, target: Host, number: str, since: str = "", at: 
     return await target.moves.settle("data", {}, at)
 
 
-async def test_a_copy_takes_the_place_of_a_copy_alone(tmp_path: Path) -> None:
+async def test_a_replica_replaces_only_another_replica(tmp_path: Path) -> None:
     home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
     home.write("first")
     assert await _copied(home, other, "1") == ""
@@ -88,7 +88,7 @@ async def test_a_replica_that_is_marked_as_the_last_copy_is_kept_once(tmp_path: 
 
 
 @pytest.mark.parametrize(("written", "step"), [(False, "remove_tree"), (True, "VolumeMoves._keep")])
-async def test_settling_that_broke_off_is_not_undone_by_the_next(
+async def test_an_interrupted_swap_is_not_undone_by_the_next(
     written: bool, step: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
@@ -110,7 +110,9 @@ async def test_settling_that_broke_off_is_not_undone_by_the_next(
     assert (kept and other.file(kept).read_text()) == ("its own" if written else "")
 
 
-def test_what_is_being_removed_is_no_volume(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_directory_being_removed_is_not_listed_as_a_volume(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     store = VolumeStore(tmp_path)
     store.create(LocalVolume(name="data"))
     left: list[list[str]] = []
@@ -124,8 +126,8 @@ def test_what_is_being_removed_is_no_volume(tmp_path: Path, monkeypatch: pytest.
     assert not store.data("data").exists(), "another one of the name can begin"
 
 
-def test_many_files_take_no_memory(tmp_path: Path) -> None:
-    """However many there are in one directory."""
+def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> None:
+    """This holds even if they are all in one directory."""
     store = VolumeStore(tmp_path)
     store.create(LocalVolume(name="data"))
     for number in range(20_000):
@@ -162,7 +164,7 @@ class Worker:
         return ""
 
 
-async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
+async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) -> None:
     users: Sequence[str] = ("gone", "a", "b")
     worker = Worker()
     freezer = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
@@ -179,14 +181,14 @@ async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
             raise AssertionError("nobody stands still")
     assert worker.said == ["false in a"]
 
-    (tmp_path / "still" / "data.json").write_text(copy)  # the agent died in the middle
+    (tmp_path / "still" / "data.json").write_text(copy)  # the agent died during the freeze
     worker.said.clear()
     await freezer.recover()
     assert worker.said == ["thaw a", "thaw b"]
     assert not list((tmp_path / "still").iterdir())
 
 
-async def test_whoever_was_just_frozen_goes_on_when_the_copy_is_broken_off(tmp_path: Path) -> None:
+async def test_frozen_containers_resume_when_the_copy_is_cancelled(tmp_path: Path) -> None:
     class Interrupted(Worker):
         async def pause(self, task_id: str, paused: bool) -> None:
             await super().pause(task_id, paused)
@@ -202,8 +204,8 @@ async def test_whoever_was_just_frozen_goes_on_when_the_copy_is_broken_off(tmp_p
     assert worker.said == ["freeze a", "let go a"]
 
 
-async def test_what_came_of_a_broken_pass_never_takes_the_place_of_data(tmp_path: Path) -> None:
-    """The node has become the volume's home since, and is to keep what it has as a copy."""
+async def test_data_from_a_failed_pass_never_replaces_the_volume(tmp_path: Path) -> None:
+    """The node has since become the volume's home node, and is then asked to keep its data as a replica."""
     home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
     home.write("first")
     await _copied(home, other, "1")

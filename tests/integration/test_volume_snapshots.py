@@ -71,7 +71,8 @@ def overwrite(path: Path, offset: int, data: bytes) -> None:
 
 
 def content(root: Path) -> object:
-    """Everything about a tree but block counts and directories' link counts, which differ between file systems."""
+    """Return a tree's content and metadata, except block counts and directories' link counts, which differ between file
+    systems."""
     seen = {
         name: (status[:3], times, *rest)
         if stat.S_ISDIR(status[0])
@@ -216,7 +217,7 @@ async def test_a_damaged_replica_is_not_patched_silently(tmp_path: Path) -> None
         await pair.transfer()
 
 
-async def test_a_snapshot_never_fills_the_home(small_disk: Path, tmp_path: Path) -> None:
+async def test_a_snapshot_never_fills_the_home_nodes_disk(small_disk: Path, tmp_path: Path) -> None:
     pair = Pair(small_disk, tmp_path)
     size = int(shutil.disk_usage(small_disk).free * 0.6)
     (pair.here / "big.db").write_bytes(os.urandom(size))

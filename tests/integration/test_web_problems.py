@@ -197,7 +197,7 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
             answer(route, "second search", before=None)
 
     page.route("**/api/logs?*", respond)
-    # The played agents end the live stream at once, and a disconnected view loads no older lines.
+    # The simulated agents end the live stream immediately, and a disconnected view loads no older lines.
     page.route_web_socket(re.compile(r"/api/logs/follow\?.*of=db"), lambda socket: None)
     try:
         page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1/logs?of=db&find=first", page.url))

@@ -1,4 +1,4 @@
-"""The worker with every part real: buildah's image, overlay mount, namespace, conmon and runc."""
+"""The worker with real components: a buildah image, an overlay mount, a network namespace, conmon and runc."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ NETWORK = Network(
 
 
 class Agent:
-    """One machine's paths, and agents that come and go on it."""
+    """One machine's paths, on which tests start and stop agents."""
 
     def __init__(self, lab: Lab, images: Images) -> None:
         self.paths: Paths = replace(lab.paths, cgroup_parent=f"/{lab.directory.name}")
@@ -87,7 +87,7 @@ class Agent:
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[Worker]:
-        """An agent; leaving it leaves the containers."""
+        """Run an agent. Its containers keep running when the block ends."""
         runtime = Conmon(self.paths)
         self.network = self._network()
         worker = Worker(
@@ -132,7 +132,7 @@ class Agent:
 
 @pytest.fixture
 async def agent(lab: Lab, images: Images) -> AsyncGenerator[Agent]:
-    """Afterwards the node has left its cluster: nothing is left on the machine."""
+    """Afterwards the node leaves its cluster, so that nothing is left on the machine."""
     await built(lab, images)
     agent = Agent(lab, images)
     yield agent
@@ -166,7 +166,7 @@ def full(*tasks: Task, **rest: Any) -> Assignments:
     return Assignments(tasks=tasks, networks=(NetworkTable(network=NETWORK),), **rest)
 
 
-async def test_everything_a_task_has(lab: Lab, agent: Agent) -> None:
+async def test_a_task_with_all_features(lab: Lab, agent: Agent) -> None:
     script = (
         "id; hostname; cat /run/secrets/pw; echo; cat /data/greeting; touch /data/mine /written; echo $HOME $A; "
         "grep -c 10.91.7.2 /etc/hosts; cat /proc/mounts | grep -c secrets; exit 3"
@@ -221,7 +221,7 @@ async def test_stop_signals_and_hooks(agent: Agent) -> None:
         assert (await agent.reaches("t2", S.SHUTDOWN)).exit_code == 137
 
 
-async def test_health_for_real(agent: Agent) -> None:
+async def test_real_health_checks(agent: Agent) -> None:
     script = "sleep 0.6; touch /tmp/up; sleep 1; rm /tmp/up; sleep 1000"
     check = Healthcheck(
         test=("CMD-SHELL", "test -e /tmp/up || { echo it is down; false; }"), interval=0.2, start_period=10.0
@@ -244,7 +244,7 @@ async def test_an_oom_kill(agent: Agent) -> None:
         assert status.err == "task: non-zero exit (137): OOM killed"
 
 
-async def test_what_cannot_run_says_why(agent: Agent) -> None:
+async def test_start_errors_give_the_cause(agent: Agent) -> None:
     async with agent.running() as worker:
         nope = task("t1", "/bin/nope")
         missing = replace(task("t2", number=3), spec=TaskSpec(container=ContainerSpec(image="127.0.0.1:1/x")))
@@ -322,7 +322,7 @@ async def test_adoption_without_a_restart(agent: Agent) -> None:
 
 
 async def test_a_wave_of_tasks(agent: Agent) -> None:
-    """Twenty at once come up and go; nothing of theirs is left but logs."""
+    """Twenty tasks start and stop at once, and leave nothing behind but their logs."""
     tasks = tuple(task(f"t{n}", number=10 + n) for n in range(20))
     async with agent.running() as worker:
         await worker.apply(full(*tasks))
