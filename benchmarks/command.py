@@ -26,7 +26,8 @@ FILE = "services:\n  web:\n    image: nginx\n    ports: ['8080:80']\n  db:\n    
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """In milliseconds, the least of several runs: what others do on the machine only adds to it."""
+    """Times in milliseconds. Each is the minimum of several runs, because other load on the machine can only add to
+    it."""
 
     cpu: float
     wall: float

@@ -2,8 +2,8 @@
 
     python benchmarks/compose.py
 
-Each figure is the best of five runs. Ours are without the interpreter's start and imports (shown apart);
-the others are whole processes, which start in some 30 ms.
+Each result is the best of five runs. pyswarm's times exclude the interpreter's startup and imports, which are shown
+separately. Docker's times are for whole processes, which take about 30 ms to start.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ SERVICE = """\
 
 
 def document(services: int) -> str:
-    """A version 3 file with so many services."""
+    """Return a version 3 file with the given number of services."""
     body = "".join(SERVICE.format(n=number, port=10_000 + number) for number in range(services))
     return (
         f'version: "3.8"\nservices:\n{body}networks: {{front: {{}}, back: {{}}}}\nvolumes: {{data: {{}}}}\n'
@@ -42,7 +42,7 @@ def document(services: int) -> str:
 
 
 def best(run: Callable[[], object]) -> float:
-    """Seconds of the fastest of some runs."""
+    """Return the seconds of the fastest of several runs."""
     times: list[float] = []
     for _ in range(ROUNDS):
         start = time.perf_counter()
@@ -52,13 +52,13 @@ def best(run: Callable[[], object]) -> float:
 
 
 def program(name: str) -> str:
-    """The oracle of that name, from the tests' cache; fetched if need be."""
+    """Return the path of Docker's program with that name, from the tests' cache. It is downloaded if necessary."""
     script = ROOT / "tests" / "compose" / "get_oracle.sh"
     return subprocess.run([script, name], capture_output=True, text=True, check=True).stdout.strip()
 
 
 def process(command: list[str]) -> Callable[[], object]:
-    """A call that runs the command and fails if it does."""
+    """Return a function that runs the command, and raises an error if the command fails."""
 
     def run() -> object:
         return subprocess.run(command, capture_output=True, check=True)

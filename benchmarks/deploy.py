@@ -56,7 +56,7 @@ services:
 class Cost:
     seconds: float
     cpu: float
-    """Seconds, of the commands and of everything in the lab."""
+    """CPU seconds used by the commands and by all processes in the lab."""
     bytes: float
     """Received by the two workers."""
 

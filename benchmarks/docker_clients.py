@@ -1,10 +1,10 @@
 """Time Docker's CLI against pyswarm and against a real dockerd on the same machine: `make bench-docker`.
 
-`python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines are up at the same time, with the
-same image and as many containers and services. Each command is given to both, `--rounds` times, each in turn first;
-what counts is the median of the ratios within a round, in which the machine is about as busy for both. Beside it
-stands the CPU time of the engines' processes, which other work on the machine does not change. The client itself
-takes as long with both, and is in the times.
+`python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines run at the same time, with the same
+image and the same number of containers and services. Each command is run against both engines `--rounds` times,
+alternating which goes first. The result is the median of the ratios within a round, during which the machine is about
+equally busy for both. The CPU time of the engines' processes is shown too, because other load does not affect it. The
+times include the client, which takes equally long with both.
 
 dockerd comes as a Debian package and is not installed; it needs iptables.
 """
@@ -50,7 +50,7 @@ class Side:
     engine: Engine
     directory: Path
     mark: str
-    """In the command lines of its processes."""
+    """A string that identifies the engine's processes by their command lines."""
     seconds: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     cpu: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     number: int = 0
@@ -82,7 +82,7 @@ class Side:
         self.cpu.setdefault(name, []).append(self._cpu() - before)
 
     def _cpu(self) -> float:
-        """Seconds of CPU of its processes, and of those that they have started and waited for."""
+        """Return the CPU seconds of the engine's processes, including children that they have waited for."""
         ticks = 0
         for pid in processes(self.mark):
             try:
@@ -132,7 +132,7 @@ WORK: Mapping[str, Callable[[Side], None]] = {
     "build": _build(),
 }
 SLOW = ("cp", "logs", "build")
-"""What is done seven times at most."""
+"""Slow commands, which are run at most seven times."""
 
 
 def _prepare(side: Side, wanted: list[str]) -> None:

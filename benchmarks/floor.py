@@ -32,7 +32,7 @@ from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, TaskSp
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """Milliseconds a container (wall clock of the whole wave through the number of containers)."""
+    """Milliseconds per container: the wall-clock time of the whole batch, divided by the number of containers."""
 
     bare_start: float
     """`runc create` + `runc start`."""
@@ -102,7 +102,7 @@ def _launch(rootfs: Path, paths: Paths, number: int) -> Launch:
 
 
 def _bare(scratch: Path, launches: Sequence[Launch], parallel: int) -> tuple[float, float]:
-    """Seconds for all: the same configurations, run by runc alone."""
+    """Return the total seconds that runc by itself takes for the same configurations."""
     root = scratch / "bare"
 
     def bundle(launch: Launch) -> Path:
@@ -179,7 +179,7 @@ async def _all(work: Callable[[Launch], Awaitable[None]], launches: Sequence[Lau
 
 
 def busybox_root(directory: Path) -> Path:
-    """A root file system of busybox alone."""
+    """Create a root file system that contains only busybox."""
     for name in ("bin", "sbin", "etc", "proc", "sys", "dev", "tmp"):
         (directory / name).mkdir(parents=True, exist_ok=True)
     shutil.copy("/bin/busybox", directory / "bin/busybox")

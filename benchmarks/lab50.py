@@ -2,10 +2,10 @@
 
     python benchmarks/lab50.py [--nodes 50] [--tasks 500]        (as root)
 
-The managers are real machines of a lab (`pyswarm lab`), with their etcds in Raft. The nodes are light: agents of
-`benchmarks/simulated_agents.py` in one process, each of which joins with the token, gets a certificate of its own and
-speaks the agents' protocol over mutual TLS from a connection of its own, all at once; their containers are made up. The
-stack is a Compose file of ten services on an overlay network, deployed with the command line.
+The managers are real machines of a lab (`pyswarm lab`), whose etcd members form a Raft group. The nodes are simulated
+by `benchmarks/simulated_agents.py` in one process and run no real containers. They all join at once with the token, and
+each has its own certificate and its own mutual TLS connection. The stack is a Compose file of ten services on an
+overlay network, deployed with the command line.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ IDLE = 10.0
 
 
 def compose(tasks: int) -> str:
-    """A stack of so many tasks."""
+    """Return a Compose file with the given number of tasks."""
     lines = ["services:"]
     for number in range(SERVICES):
         replicas = tasks // SERVICES + (number < tasks % SERVICES)
@@ -47,13 +47,13 @@ def compose(tasks: int) -> str:
 
 
 def pids(machine: Machine) -> tuple[int, int]:
-    """Of its manager, and of the etcd of that."""
+    """Return the pids of a machine's manager and of its etcd."""
     (etcd,) = (p for p, a in processes(f"{machine.state}/etcd").items() if a[0].endswith("etcd"))
     return supervisor.holder(machine.run / "manager.lock"), etcd
 
 
 class Costs:
-    """CPU of each manager and its etcd since the last look."""
+    """The CPU time of each manager and its etcd since the last measurement."""
 
     def __init__(self, machines: tuple[Machine, ...]) -> None:
         self._pids = {machine.name: pids(machine) for machine in machines}
@@ -85,7 +85,7 @@ class Costs:
 
 
 async def agents(swarm: LabCluster) -> Fleet:
-    """The process of light agents, none of which has joined."""
+    """Start the process of simulated agents. None of them has joined yet."""
     ca = swarm.directory / "ca.pem"
     ca.write_bytes(swarm.config.cert("ca.pem"))
     token = swarm.cli("join-token", "-q", "worker").strip()

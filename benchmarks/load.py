@@ -1,16 +1,16 @@
 """Whether a cluster under full load raises a false alarm: `python benchmarks/load.py [--for 1h]`, as root.
 
-A lab of three managers and two workers runs a few services, one of which is scaled now and then, while as many busy
-processes as there are cores take all that the machine has. Nothing fails, so nothing may be noticed to fail. What is
-counted is read from the managers' own events:
+A lab of three managers and two workers runs a few services, one of which is scaled periodically. Meanwhile, one busy
+process per core saturates the machine. Nothing really fails, so no failure may be reported. These are counted, from the
+managers' own events:
 
-- nodes declared down,
-- managers held unreachable,
-- tasks that ended though nobody asked them to,
-- changes of the lead, and streams of events that broke off,
+- nodes marked down,
+- managers marked unreachable,
+- tasks that ended without being stopped,
+- leader changes, and interrupted event streams,
 - requests that were refused or not answered.
 
-The exit code is 1 if there was any; the machines' logs are kept then.
+If any of these occurred, the exit code is 1 and the machines' logs are kept.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ from tests.e2e.lab_cluster import LabCluster
 
 IMAGE, NETWORK, SCALED = "busybox", "load", "scaled"
 SIZES = (2, 5, 3, 6)
-"""Replicas of the service that is scaled, in turn."""
+"""The replica counts that the scaled service cycles through."""
 SCALE_EVERY = 20.0
 TELL_EVERY = 300.0
 """Seconds between two lines of output."""
 BUSY = "import os\nparent = os.getppid()\nwhile os.getppid() == parent:\n    sum(range(1_000_000))\n"
-"""Takes a core for as long as its parent lives."""
+"""A program that keeps one core busy for as long as its parent lives."""
 DOWN, UNREACHABLE, ENDED, LEAD, BROKEN, REFUSED = (
     "nodes declared down",
     "managers held unreachable",
@@ -55,7 +55,7 @@ DOWN, UNREACHABLE, ENDED, LEAD, BROKEN, REFUSED = (
 
 
 class Alarms:
-    """Counts what the events of a cluster without faults must not tell."""
+    """Counts the events that must not occur in a cluster without faults."""
 
     def __init__(self) -> None:
         self.counts: dict[str, int] = dict.fromkeys((DOWN, UNREACHABLE, ENDED, LEAD, BROKEN, REFUSED), 0)
@@ -68,7 +68,8 @@ class Alarms:
         print(f"{time.strftime('%H:%M:%S')}  {what}: {why}", flush=True)
 
     def see(self, event: EventMessage) -> None:
-        """An event, or one object of a snapshot: what changed unseen shows in comparison with what was known."""
+        """Process an event, or one object of a snapshot. Comparing it with the known state also reveals changes that
+        were missed."""
         if event.action == "synced":
             return
         obj = unbox(event.object)
@@ -105,7 +106,7 @@ class Alarms:
 
 
 async def watch(swarm: LabCluster, alarms: Alarms) -> None:
-    """Until cancelled."""
+    """Follow the cluster's events until cancelled."""
     while True:
         try:
             async with Client.local(swarm.run / "pyswarm.sock") as client:
@@ -117,7 +118,7 @@ async def watch(swarm: LabCluster, alarms: Alarms) -> None:
 
 
 async def scale(swarm: LabCluster, alarms: Alarms) -> None:
-    """Change the size of a service now and then, until cancelled."""
+    """Scale a service periodically, until cancelled."""
     async with Client.local(swarm.run / "pyswarm.sock") as client:
         for size in itertools.cycle(SIZES):
             try:
@@ -130,7 +131,7 @@ async def scale(swarm: LabCluster, alarms: Alarms) -> None:
 
 
 async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
-    """The cluster's life under load."""
+    """Run the cluster under load, and watch it for false alarms."""
     begin = time.monotonic()
     work = [asyncio.create_task(watch(swarm, alarms)), asyncio.create_task(scale(swarm, alarms))]
     try:
@@ -149,7 +150,7 @@ async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
 
 
 def services(swarm: LabCluster) -> None:
-    """What runs there: a task on every node, a few that stay, and some that come and go."""
+    """Create the services: a global one, a few stable tasks, and some tasks that are scaled up and down."""
     swarm.build(IMAGE, busybox_context(swarm.directory))
     swarm.cli("network", "create", "-d", "overlay", NETWORK)
     create = ("service", "create", "-d", "--network", NETWORK, "--stop-grace-period", "10s", "--name")

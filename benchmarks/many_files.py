@@ -1,4 +1,4 @@
-"""What it takes to copy and back up a volume of many small files: seconds, and the memory of the largest process.
+"""Measure the time and peak process memory needed to copy and back up a volume of many small files.
 
 `python benchmarks/many_files.py [--files N] [--backup] [--directory DIR]`, as root. It copies them within this machine,
 with the agent's own code.
@@ -25,7 +25,7 @@ from node_agent.volumes.restic import Repository
 
 
 def fill(data: Path, files: int) -> None:
-    """Files of some bytes, a thousand in each directory."""
+    """Create files of a few bytes each, a thousand per directory."""
     for first in range(0, files, 1000):
         directory = data / str(first // 1000)
         directory.mkdir(parents=True)
@@ -41,7 +41,7 @@ async def step(name: str, work: Awaitable[object]) -> None:
 
 
 async def copied(data: Path, room: Path) -> None:
-    """Everything, nothing, and everything again since it has changed."""
+    """Measure a full copy, a copy without changes, and a copy after every file has changed."""
     sender, receiver = VolumeSender(data, room / "sent"), VolumeReceiver(room / "there", room / "receiving")
     await step("all of them", receiver.receive(sender.send("1"), whole=True))
     await step("none has changed", receiver.receive(sender.send("2", "1"), whole=False))
@@ -53,7 +53,7 @@ async def copied(data: Path, room: Path) -> None:
 
 @asynccontextmanager
 async def nobody() -> AsyncGenerator[None]:
-    """Nobody uses the volume."""
+    """A freeze that does nothing, because no container uses the volume."""
     yield
 
 

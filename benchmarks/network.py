@@ -2,8 +2,7 @@
 
     python benchmarks/network.py [--tasks 40] [--parallel 4] [--services 200]
 
-Run as root. Everything happens in a network namespace of its own, which is gone afterwards; each
-task gets one interface per network.
+Run as root. Everything happens in a temporary network namespace. Each task gets one interface per network.
 """
 
 from __future__ import annotations
@@ -188,7 +187,7 @@ def main() -> None:
 
 
 def _isolate(directory: str) -> ctypes.CDLL:
-    """Namespaces of our own for network and mounts, and a tmpfs, as the agent's run directory is one."""
+    """Enter private network and mount namespaces, and mount a tmpfs like the agent's run directory."""
     libc = ctypes.CDLL(None, use_errno=True)
     private, recursive = 1 << 18, 1 << 14
     for result in (

@@ -1,8 +1,8 @@
 """Measure network speed between containers on different machines, compared with Docker Swarm's overlay.
 
 `python benchmarks/network_speed.py [--peer] [--rounds N] [--seconds S]`, as root. `--peer` needs docker.io. Both
-clusters are labs on this machine at the same time, with the same programs at both ends, and take turns: whatever else
-the machine does hits both. Medians are told.
+clusters run in labs on this machine at the same time, with the same client and server. They take turns, so other load
+affects both equally. The results are medians.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def _inside(pid: int, *arguments: str) -> Sequence[str]:
 
 
 def _address(pid: int) -> str:
-    """The container's own among those that its service's name has."""
+    """Return the container's own address, out of those that its service's name resolves to."""
 
     def look() -> str:
         with contextlib.closing(netlink.Socket()) as route:
@@ -49,7 +49,8 @@ def _address(pid: int) -> str:
 
 @contextlib.contextmanager
 def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
-    """Two containers on different machines; gives what measures them for so many seconds a kind."""
+    """Start two containers on different machines. Returns a function that measures each kind of traffic between them
+    for a given time."""
     cluster.create(2)
     waited(lambda: cluster.running() == 2 == cluster.containers(), f"two containers of {cluster.title}")
     client, server = cluster.pids()
@@ -69,7 +70,7 @@ def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
 
 
 def _report(figures: Mapping[str, Sequence[dict[str, float]]]) -> None:
-    """Medians; and ours over the peer's within each round, whose quartiles tell how sure the ratio is."""
+    """Print the medians, and the ratio of pyswarm to Swarm within each round, with quartiles that show its spread."""
     print(
         f"{'':28}"
         + "".join(f"{title:>14}" for title in figures)

@@ -2,9 +2,10 @@
 
     python benchmarks/page.py [--nodes 100] [--tasks 5000] [--changes 3600] [--minutes 60]
 
-The manager is in memory and its nodes are made up; `pyswarm ui` is the real process, asked as a browser asks it, and
-then by Chromium, which also sees an hour's changes: in a minute or two, or in an hour. On a busy machine CPU time tells
-more than wall time, and the view of one node more than both: what that takes, every page takes.
+The manager is in memory and its nodes are simulated, but `pyswarm ui` is the real process. It is first queried as a
+browser would query it, and then by Chromium, which also receives an hour's worth of changes, either compressed into a
+minute or two or in real time. On a busy machine, CPU time is more reliable than wall time. The view of a single node is
+the best baseline, because every view costs at least as much.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ from tests.unit.cli_manager import CliManager
 REPLICAS = 50
 CHANGES = 50
 STEP = 20
-"""Changes that come at once where an hour's are played."""
+"""The number of changes made at once when an hour's changes are replayed."""
 
 
 def cluster(nodes: int, tasks: int) -> Sequence[Object]:
@@ -122,7 +123,7 @@ async def measure(manager: CliManager, tasks: Sequence[Task]) -> None:
 
 
 async def _change(manager: CliManager, socket: aiohttp.ClientWebSocketResponse, task: Task) -> float:
-    """Seconds from a task's failure until the page is told."""
+    """Return the seconds from a task's failure until the browser is notified."""
     began = time.perf_counter()
     await asyncio.to_thread(manager.report, task, replace(task.status, state=TaskState.FAILED))
     while task.id not in await socket.receive_str():
@@ -131,7 +132,7 @@ async def _change(manager: CliManager, socket: aiohttp.ClientWebSocketResponse, 
 
 
 def look(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: float) -> None:
-    """The same in a browser, and what an hour of changes leaves in its memory and the server's."""
+    """Repeat the measurements in a browser, and measure its memory and the server's after an hour of changes."""
     with _looking(manager) as page:
         server = _ui_of(manager)
         first_view(page, "first view in Chromium", {"server": server, "manager": os.getpid()})
@@ -171,8 +172,8 @@ PAINTED = """new MutationObserver((_, seen) => {
 
 
 def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
-    """From a click on the address to tiles on the screen, in a browser that runs and has nothing of the page in its
-    cache, while the server knows the cluster, as it does when `pyswarm ui` has printed the address."""
+    """Time the first view, from opening the address until the nodes are drawn. The browser is running with an empty
+    cache, and the server has loaded the cluster, as it has when `pyswarm ui` prints the address."""
     browser = page.context.browser
     assert browser is not None, "it was launched"
     context = browser.new_context(viewport=page.viewport_size, storage_state=page.context.storage_state())
@@ -195,7 +196,7 @@ def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
 
 
 def _ui_of(manager: CliManager) -> int:
-    """The process of the page that looks at this manager."""
+    """Return the web UI process that is connected to this manager."""
     mark = f"PYSWARM_RUN_DIR={manager.run_dir}".encode()
     for path in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):

@@ -1,19 +1,18 @@
 """Time deploys, scaling and recovery from failures, compared with Docker Swarm.
 
-`python benchmarks/recovery.py [--peer] [--only-peer] [--runs N]`, as root. Both run on the same machine, one after
-the other, in labs of the same make (`pyswarm lab`), with the same root file system already there, the same services
-on an overlay network, the same ways to die. `--peer` needs docker.io (dockerd, containerd).
+`python benchmarks/recovery.py [--peer] [--only-peer] [--runs N]`, as root. Both orchestrators run on the same machine,
+one after the other, in identical labs (`pyswarm lab`). They get the same preloaded root file system, the same services
+on an overlay network, and the same faults. `--peer` needs docker.io (dockerd, containerd).
 
-Three labs, one after the other: one manager and two workers for deploys, scaling, an update, a container's and a
-worker's death; three managers for the death of the leader's machine; for pyswarm alone, one manager and four workers,
-of which one is drained while a client calls the service through its VIP (Swarm's VIPs need IPVS, which many kernels
-lack).
+Three labs run one after the other. The first has one manager and two workers, for deploys, scaling, an update, and the
+death of a container and of a worker. The second has three managers, for the death of the leader's machine. The third
+has one manager and four workers, one of which is drained while a client calls the service through its VIP. It runs only
+pyswarm, because Swarm's VIPs need IPVS, which many kernels lack.
 
-Times are from the request until it shows in the manager's state, except `60 to 3`, which ends when no further
-container lives, and the leader's death, which ends with the next write that is accepted by another manager. What is
-no work of the orchestrator's is taken off and said: the monitor period of the update, during which a new task must
-not fail, and the restart delay. Beside them stands what runc alone takes for the same containers, which no
-orchestrator on this machine can go below.
+Each time runs from the request until the result shows in the manager's state. There are two exceptions: `60 to 3` ends
+when the surplus containers have exited, and the leader's death ends when another manager accepts a write. Configured
+waits are subtracted and reported: the update's monitor period and the restart delay. The time that runc by itself takes
+for the same containers is shown as a lower bound for any orchestrator on this machine.
 """
 
 from __future__ import annotations
@@ -104,11 +103,11 @@ class Cluster(Protocol):
 
     def updated(self) -> bool: ...
     def running(self) -> int:
-        """Tasks that run and are meant to, on nodes that live."""
+        """Count the running tasks that should be running, on nodes that are up."""
         ...
 
     def containers(self) -> int:
-        """Containers that live on all machines."""
+        """Count the live containers on all machines."""
         ...
 
     def pids(self) -> list[int]:
@@ -116,15 +115,15 @@ class Cluster(Protocol):
         ...
 
     def kill_container(self) -> None:
-        """kill -9 the first process of one container; `running` counts it as long as the manager does."""
+        """Send SIGKILL to the first process of one container. `running` counts it until the manager notices."""
         ...
 
     def kill(self) -> None:
-        """The last machine is gone."""
+        """Kill the last machine."""
         ...
 
     def kill_leader(self) -> None:
-        """The first machine, whose manager leads, is gone."""
+        """Kill the first machine, whose manager is the leader."""
         ...
 
     def write(self) -> bool:
@@ -135,8 +134,8 @@ class Cluster(Protocol):
 
 
 def waited(condition: Callable[[], bool], what: str) -> None:
-    """Look again and again, and spend a tenth of the time on it at most: a list of sixty tasks costs its manager as
-    much as a container, and both clusters have the machine that they are watched from."""
+    """Poll until the condition holds, using at most a tenth of the time. Listing sixty tasks costs a manager as much as
+    starting a container, and the polling shares the machine with the clusters."""
     end = time.monotonic() + DEADLINE
     while True:
         looked = time.monotonic()
@@ -214,7 +213,7 @@ class Pyswarm:
         return Client.local(self._swarm.run / "pyswarm.sock")
 
     def _spread_image(self) -> None:
-        """A global service brings the image to every node; then it goes."""
+        """Copy the image to every node with a temporary global service."""
         self._swarm.cli("service", "create", "-d", "--name", "seed", "--mode", "global", IMAGE, *SLEEP)
         self._swarm.wait_running("seed", len(self._swarm.lab.machines))
         self._swarm.cli("service", "rm", "seed")
@@ -347,7 +346,8 @@ class _UnixConnection(http.client.HTTPConnection):
 def engine(
     path: Path, method: str, url: str, body: Any = None, kind: str = "application/json", timeout: float = 60
 ) -> Any:
-    """One request to a Docker engine; its JSON. `body` is JSON, or a path to send as it is."""
+    """Send one request to a Docker engine, and return its JSON response. `body` is JSON, or the path of a file to
+    send."""
     connection = _UnixConnection(path, timeout)
     try:
         data = body.read_bytes() if isinstance(body, Path) else json.dumps(body) if body is not None else None
@@ -366,8 +366,8 @@ def _filters(**filters: str) -> str:
 
 
 class DockerSwarm:
-    """Real Docker engines on bare machines of a lab, one manager and two workers. They have no way to the
-    internet, so that the engine's question for a newer image is answered at once."""
+    """Real Docker engines on a lab's machines: one manager and two workers. They have no internet access, so the
+    engine's check for a newer image fails immediately."""
 
     title = "Docker Swarm"
 
@@ -545,7 +545,7 @@ class DockerSwarm:
 
 
 def run(make: Callable[[int, int], Cluster], runs: int) -> dict[str, float]:
-    """The median of each step over so many fresh clusters."""
+    """Return the median of each step over the given number of fresh clusters."""
     rounds: list[dict[str, float]] = []
     for _ in range(runs):
         figures: dict[str, float] = {}
@@ -557,7 +557,7 @@ def run(make: Callable[[int, int], Cluster], runs: int) -> dict[str, float]:
 
 
 def drained() -> None:
-    """Drain one of five nodes, and tell how it went."""
+    """Drain one of five nodes, and print the result."""
     with contextlib.closing(Pyswarm(1, 4)) as cluster:
         took, requests, failed = cluster.drain()
     print(
@@ -566,7 +566,8 @@ def drained() -> None:
 
 
 def floors() -> dict[str, float]:
-    """Seconds that bare runc takes for the containers of a step, as many at a time as the nodes' agents make."""
+    """Return the seconds that bare runc takes for a step's containers, with the same parallelism as the nodes'
+    agents."""
     parallel = NODES * 2 * (os.cpu_count() or 1)
     found: dict[str, float] = {}
     with tempfile.TemporaryDirectory(prefix="psfloor-root-", dir="/dev/shm") as directory:
@@ -578,7 +579,7 @@ def floors() -> dict[str, float]:
 
 
 def report(figures: dict[str, dict[str, float]], floor: Mapping[str, float], unit: str = "seconds") -> None:
-    """The steps in rows; how many times as much the peer has, and what the containers alone cost."""
+    """Print one row per step, with the ratio to Swarm and the cost of the bare containers."""
     titles = list(figures)
     heads = [*titles, *(["ratio"] if titles[1:] else []), *(["bare runc"] if floor else [])]
     print(f"{unit:28}" + "".join(f"{head:>14}" for head in heads))

@@ -2,13 +2,13 @@
 
     python benchmarks/scale.py [--nodes 1000] [--tasks 30000] [--networks]        (as root)
 
-The manager is a real process with its real etcd; the nodes are agents of `benchmarks/simulated_agents.py`, in
-one other process, each with a certificate of the cluster's CA and a connection of its own. Services of 1,000
-tasks come one after the other until all tasks run; then tasks fail one by one; then 1% of the nodes fall silent;
-then one service is rolled over. With `--networks` each service has an overlay network of its own.
+The manager is a real process with a real etcd. The nodes are simulated by `benchmarks/simulated_agents.py` in one other
+process, each with its own certificate and connection. Services of 1,000 tasks are created one after the other until all
+tasks run. Then tasks fail one by one, 1% of the nodes stop responding, and one service gets a rolling update. With
+`--networks`, each service has its own overlay network.
 
-Costs are CPU time of the manager (etcd apart), since wall time is that of the machine and of the agents
-beside it; the CPU of the heartbeats of an idle cluster is measured first and taken off.
+Costs are the manager's CPU time, without etcd's, because wall time also depends on the machine and the simulated
+agents. The CPU time of an idle cluster's heartbeats is measured first and subtracted.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ class Fleet:
 
 
 class Bench:
-    """The phases, each with its figures."""
+    """The benchmark's phases and their results."""
 
     def __init__(self, cluster: Cluster, client: Client, fleet: Fleet, spans: Path, networks: bool) -> None:
         self._cluster = cluster
@@ -125,13 +125,13 @@ class Bench:
         self._spans = spans
         self._networks = networks
         self._beats = 0.0
-        """CPU seconds a second that an idle cluster costs."""
+        """The CPU seconds per second that an idle cluster uses."""
 
     def _cpu(self) -> float:
         return cpu_seconds([self._cluster.pid("manager")])
 
     def memory(self) -> float:
-        """MiB."""
+        """Return the memory use in MiB."""
         return resident([self._cluster.pid("manager")])
 
     def collect(self) -> dict[str, tuple[int, float]]:
@@ -165,7 +165,7 @@ class Bench:
         return Wave(total, tasks, seconds, used, self.collect())
 
     async def reactions(self) -> tuple[list[float], float]:
-        """(milliseconds of each, milliseconds of the manager's CPU for one, whatever else the machine does)."""
+        """Return each reaction's duration and the manager's CPU time per reaction, in milliseconds."""
         cpu, start = self._cpu(), time.perf_counter()
         answer = await self._fleet.do("react", count=REACTIONS)
         used = self._cpu() - cpu - self._beats * (time.perf_counter() - start)
@@ -176,7 +176,7 @@ class Bench:
         return {name: int(number) for name, number in answer.items()}  # type: ignore[call-overload]
 
     async def lose(self, nodes: int, total: int) -> tuple[int, float]:
-        """(tasks that ran there, seconds until all run elsewhere)."""
+        """Kill nodes, and return how many tasks they ran and the seconds until all of those run elsewhere."""
         start = time.perf_counter()
         lost = (await self._fleet.do("lose", count=nodes))["tasks"]
         await self._fleet.until_running(total)

@@ -2,8 +2,8 @@
 
     python benchmarks/scheduler.py [--nodes 1000] [--tasks 30000]
 
-Allocator and scheduler over the real state, with staging and the keys of every change, as in the leader's
-loop; without the store. Figures are for one core; compare them within one run only.
+Runs the allocator and scheduler on the real state, with staging and change tracking as in the leader's loop, but
+without the store. Results are for one core; compare them only within one run.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ def timed(work: Callable[[], object]) -> float:
 
 
 class Timed:
-    """A reconciler with a stop watch."""
+    """A reconciler that measures its own run time."""
 
     def __init__(self, inner: object) -> None:
         self._inner = inner
@@ -129,7 +129,7 @@ class Timed:
 
 
 def growth(points: Sequence[tuple[int, float]], total: int) -> float:
-    """Cost per task near the end, in terms of the cost per task at the beginning."""
+    """Return the cost per task near the end, divided by the cost per task at the beginning."""
     early = [cost for at, cost in points if at <= max(total // 10, points[0][0])]
     late = [cost for at, cost in points if at > total * 9 // 10]
     return statistics.median(late) / statistics.median(early)

@@ -2,9 +2,9 @@
 
     python benchmarks/simulated_agents.py CA_PEM JOIN_ADDRESS API_ADDRESS TOKEN
 
-Each joins with the token, gets a certificate of its own and keeps its own connection (mutual TLS) with session,
-heartbeats, assignments and demands, as a real agent does. A task is reported RUNNING as soon as it is to run and
-SHUTDOWN as soon as it is to stop. Commands come as lines of JSON on standard input, each is answered by one line:
+Each agent joins with the token, gets its own certificate, and keeps its own mutual TLS connection with a session,
+heartbeats, assignments and stream requests, as a real agent does. It reports a task as RUNNING or SHUTDOWN as soon as
+that is desired. Commands are read from standard input as lines of JSON, and each is answered with one line:
 
     {"do": "join", "count": 1000}                    the agents come, 50 at a time
     {"do": "running", "count": 30000, "seconds": 60} wait until so many tasks run, by confirmed reports
@@ -68,7 +68,7 @@ class Tally:
     arrivals: dict[tuple[str, int], asyncio.Future[float]] = field(
         default_factory=dict[tuple[str, int], asyncio.Future[float]]
     )
-    """(service id, slot) -> set to the time when the next new task of it arrives."""
+    """For each (service id, slot), a future that is set to the arrival time of its next new task."""
     slots: dict[str, tuple[str, int]] = field(default_factory=dict[str, tuple[str, int]])
     received: int = 0
     broken: int = 0
@@ -109,7 +109,8 @@ class Agent:
         await registered.wait()
 
     async def _live(self, connection: grpc.aio.Channel, registered: asyncio.Event) -> None:
-        """Sessions one after the other; the first must come about, the end of another is counted and told."""
+        """Run one session after another. The first must succeed; each session that ends later is counted and
+        reported."""
         while not self._silent:
             try:
                 await self._serve(connection, registered)
@@ -166,7 +167,7 @@ class Agent:
             pass
 
     def silence(self) -> int:
-        """The machine is gone: nothing more comes from it, and nobody says so. Returns what it ran."""
+        """Simulate the machine's death: it sends nothing more, without notice. Returns the tasks that it ran."""
         self._silent = True
         lost = [id for id in self._states if self._tally.running.get(id) == self.number]
         for id in lost:
@@ -266,7 +267,8 @@ def _encoded(request: AssignmentsRequest) -> bytes:
 
 
 def _own_connection(entry: str, ca: bytes) -> grpc.aio.Channel:
-    """To where machines join: each has its own, as machines do, though they are one process."""
+    """Open a separate connection to the join port for each agent, as real machines would, although all share one
+    process."""
     options = (
         *OPTIONS,
         ("grpc.ssl_target_name_override", TLS(ca).name),
@@ -315,7 +317,7 @@ class Fleet:
     async def react(self, count: int) -> dict[str, object]:
         milliseconds: list[float] = []
         gc.collect()
-        gc.freeze()  # no pause of this program's own is to count as the manager's
+        gc.freeze()  # this program's garbage collection pauses must not count as the manager's
         step = max(1, len(self._tally.running) // count)
         for task_id in list(self._tally.running)[::step][:count]:
             slot = self._tally.slots[task_id]

@@ -1,7 +1,7 @@
 """What the store costs: `python benchmarks/store.py`. Starts an etcd (or three) of its own; needs root.
 
-Serial commits of one object, 64 commits at a time, transactions of 100, reading everything, watching, and
-the same commits on the store in memory for what is Python's share.
+Measures serial commits of one object, 64 concurrent commits, transactions of 100 objects, reading everything, and
+watching. The same commits on the in-memory store show Python's share of the cost.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ BATCHES = 50
 
 
 def a_task(id: str) -> Task:
-    """About as large as a real one."""
+    """Return a task that is about as large as a real one."""
     status = TaskStatus(state=TaskState.RUNNING, message="started", container_id=id * 2)
     return Task(id=id, service_id="s" * 25, node_id="n" * 25, service_name="shop_web", status=status)
 
@@ -122,7 +122,8 @@ async def failover(members: list[Member], store: Store) -> None:
     other = rest[0].store(rest[1])
     await other.list()
     assert leader.process.pid is not None
-    os.kill(leader.process.pid, signal.SIGSTOP)  # killed, its supervisor would bring it back
+    # paused, because its supervisor would restart it after a kill
+    os.kill(leader.process.pid, signal.SIGSTOP)
     start = time.perf_counter()
     while True:
         try:
@@ -135,7 +136,7 @@ async def failover(members: list[Member], store: Store) -> None:
 
 
 async def footprint(member: Member) -> None:
-    """etcd's memory, and its share of a core while nothing happens."""
+    """Measure etcd's memory and its idle CPU usage."""
     pid = member.process.pid
     before = ticks(pid)
     await asyncio.sleep(5)

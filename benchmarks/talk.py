@@ -1,6 +1,6 @@
-"""The client and server for `network_speed`. They run inside the containers' networks, of either orchestrator.
+"""The client and server for `network_speed`. They run in the network namespaces of pyswarm's or Swarm's containers.
 
-`talk.py serve` until its input ends; `talk.py call ADDRESS SECONDS NAME` prints figures as JSON.
+`talk.py serve` runs until its input ends. `talk.py call ADDRESS SECONDS NAME` prints its results as JSON.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n" + b"x" * 100
 
 
 def serve() -> None:
-    """Swallow what comes to one port and answer requests at the other, until the standard input ends."""
+    """Discard the data that arrives on one port and answer requests on the other, until standard input ends."""
     for port, talk in ((_STREAM, _swallow), (_HTTP, _answer)):
         server = socket.create_server(("", port), backlog=1024)
         threading.Thread(target=_accept, args=(server, talk), daemon=True).start()
@@ -32,7 +32,7 @@ def serve() -> None:
 
 
 def _accept(server: socket.socket, talk: Callable[[socket.socket], None]) -> None:
-    """One after the other: there is one client."""
+    """Serve connections one at a time, because there is only one client."""
     while True:
         with server.accept()[0] as connection, contextlib.suppress(OSError):
             talk(connection)
@@ -51,7 +51,7 @@ def _answer(connection: socket.socket) -> None:
 
 
 def call(address: str, seconds: float, name: str) -> None:
-    """All kinds of work, one after the other; prints the figures."""
+    """Run each kind of measurement in turn, and print the results."""
     figures: dict[str, float] = {}
     for work in (_stream, _new_connections, _kept_connection):
         figures |= work(address, seconds)
@@ -69,7 +69,7 @@ def _stream(address: str, seconds: float) -> dict[str, float]:
 
 
 def _each(once: Callable[[], object], seconds: float) -> list[float]:
-    """Seconds that it takes, again and again."""
+    """Run the operation repeatedly, and measure the seconds that it takes."""
     took: list[float] = []
     now = start = time.perf_counter()
     while now < start + seconds:
@@ -83,7 +83,7 @@ def _new_connections(address: str, seconds: float) -> dict[str, float]:
         with socket.create_connection((address, _HTTP), timeout=10) as connection:
             connection.sendall(_REQUEST)
             connection.recv(4096)
-            # Ended by a reset: closed ones would keep their ports for a minute, until there is none left.
+            # Close with a reset. Normally closed connections would hold their ports for a minute, until none is left.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
 
     return {"new connections a second": len(_each(once, seconds)) / seconds}

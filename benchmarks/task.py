@@ -1,9 +1,9 @@
 """Time a task from `service scale` to RUNNING, compared with the bare OCI runtime, and measure an idle node.
 
-`python benchmarks/task.py [ROUNDS]`, as root. Each round measures, one right after the other on the same
-machine: the floor (`runc create` + `runc start` of the same root file system, 4 at a time) and a wave of a real
-cluster, 1 to 40 tasks of a health-check-free image on an overlay network; then back to 1. The ratio of a round
-is what counts: absolute times are the machine's.
+`python benchmarks/task.py [ROUNDS]`, as root. Each round first measures the baseline: `runc create` and `runc start` of
+the same root file system, four at a time. It then scales a service on a real cluster from 1 to 40 tasks and back, on an
+overlay network and without a health check. Only the ratio within a round is meaningful, because absolute times depend
+on the machine.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ from tests.e2e.machine import processes
 TASKS = 40
 PARALLEL = 4
 SETTLE_SECONDS = 20.0
-"""Before a node counts as idle: threads that had work look for more of it for a while."""
+"""The wait before a node counts as idle, because threads keep polling for a while after their last work."""
 IDLE_SECONDS = 30.0
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """Seconds of one wave up and down, and where they went: span -> (calls, seconds)."""
+    """The seconds for scaling up and down once, and their breakdown: span -> (calls, seconds)."""
 
     up: float
     down: float
@@ -55,13 +55,13 @@ class Wave:
 
 
 async def _count(client: Client) -> tuple[int, int]:
-    """(running, all) tasks of the service that are meant to run or have not gone yet."""
+    """Count the service's running tasks, and all its tasks that should run or have not been removed yet."""
     tasks: tuple[Task, ...] = await client.tasks([("service", "bench")])
     return sum(t.status.state == TaskState.RUNNING for t in tasks), len(tasks)
 
 
 async def _scale(client: Client, replicas: int) -> float:
-    """Scale and wait until exactly so many run and no other is left; seconds."""
+    """Scale the service, wait until exactly that many tasks run and no others are left, and return the seconds."""
     service = await client.get(Service, "bench")
     start = time.perf_counter()
     await client.update(service, replace(service.spec, mode=ServiceMode(replicas=replicas)))
@@ -133,7 +133,7 @@ def _daemons(cluster: Cluster) -> list[int]:
 
 
 def _idle(cluster: Cluster) -> tuple[float, float]:
-    """(MiB resident, share of a core) of all daemons of a node that has nothing to do."""
+    """Return the resident MiB and the share of a core that all daemons of an idle node use."""
     pids = _daemons(cluster)
     time.sleep(SETTLE_SECONDS)
     before = cpu_seconds(pids)
@@ -142,7 +142,7 @@ def _idle(cluster: Cluster) -> tuple[float, float]:
 
 
 def _each_container(cluster: Cluster) -> float:
-    """MiB that a container adds: its monitor, and what the daemons grow by."""
+    """Return the MiB that each container adds: its conmon, and the growth of the daemons."""
 
     async def scale(replicas: int) -> None:
         async with Client.local(cluster.run / "pyswarm.sock") as client:
@@ -174,7 +174,7 @@ def main() -> None:
         idle_memory, idle_cpu = _idle(cluster)
         _prepare(cluster)
         root = busybox_root(directory)
-        asyncio.run(_wave(cluster, spans))  # once without measuring: caches fill
+        asyncio.run(_wave(cluster, spans))  # a warm-up run fills the caches
         rows: list[tuple[float, float, float, float]] = []
         last: Wave | None = None
         for _ in range(rounds):

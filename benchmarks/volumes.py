@@ -1,7 +1,7 @@
 """Time a volume move compared with the bare copy tool, and measure the service's downtime.
 
-`python benchmarks/volumes.py [--files N] [--gib N] [--rounds N]`, as root. The nodes are a lab on this machine; the
-bare tool is tar to tar, through a pipe, from one node's disk to the other's. Both take turns.
+`python benchmarks/volumes.py [--files N] [--gib N] [--rounds N]`, as root. The nodes are a lab on this machine. The
+baseline is tar piped to tar, from one node's disk to the other's. The move and the baseline take turns.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ volumes: {{data: {{}}}}
 """
 TAR = ("tar", "--xattrs", "--acls", "--numeric-owner")
 WRITTEN = 8
-"""One in so many MiB of the large file is written; the others are holes."""
+"""One MiB out of this many is written to the large file; the rest are holes."""
 
 
 def fill(data: Path, files: int, gib: int) -> None:
@@ -51,7 +51,7 @@ def fill(data: Path, files: int, gib: int) -> None:
 
 
 def bare(source: Path, target: Path) -> float:
-    """Seconds of the bare tool."""
+    """Return the seconds that plain tar takes."""
     target.mkdir()
     began = time.monotonic()
     with subprocess.Popen(
@@ -67,7 +67,7 @@ def bare(source: Path, target: Path) -> float:
 
 
 def moved(swarm: LabCluster) -> tuple[float, float]:
-    """Seconds of a move, and those for which the service did not write."""
+    """Return the seconds that a move takes, and the seconds during which the service did not write."""
     home, other = places(swarm)
     file = "agent/volumes/shop_data/_data/alive"
     here, there = (swarm.lab.machine(name).state / file for name in (home, other))
@@ -81,7 +81,7 @@ def moved(swarm: LabCluster) -> tuple[float, float]:
         for path in (here, there):
             try:
                 now = float(path.read_text().split()[0])
-            except (OSError, IndexError):  # it is elsewhere, or just being written
+            except (OSError, IndexError):  # the file is on the other node, or is being written
                 continue
             if now > seen:
                 gap, last, seen = max(gap, time.monotonic() - last), time.monotonic(), now
@@ -91,7 +91,7 @@ def moved(swarm: LabCluster) -> tuple[float, float]:
 
 
 def places(swarm: LabCluster) -> tuple[str, str]:
-    """Where the service is, and the other worker."""
+    """Return the service's machine and the other worker."""
     (home,) = swarm.where(swarm.wait_running("shop_db", 1))
     return home, {"w1": "w2", "w2": "w1"}[home]
 

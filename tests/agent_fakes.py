@@ -48,7 +48,7 @@ class Machine:
     host_ports: dict[int, str] = field(default_factory=dict[int, str])
     journal: list[str] = field(default_factory=list[str])
     probes: dict[str, list[tuple[int, str]]] = field(default_factory=dict[str, list[tuple[int, str]]])
-    """Results of probes to come, by task; the last one is repeated."""
+    """The results of future probes, by task. The last result is repeated."""
     images: dict[str, ImageConfig] = field(default_factory=dict[str, ImageConfig])
     mounted: set[str] = field(default_factory=set[str])
     tables: dict[str, NetworkTable] = field(default_factory=dict[str, NetworkTable])
@@ -72,7 +72,7 @@ class Machine:
             container.waiters.set()
 
     def reboot(self) -> None:
-        """Nothing that ran is left."""
+        """Simulate a reboot, which removes all running containers."""
         self.containers.clear()
         self.namespaces.clear()
         self.host_ports.clear()

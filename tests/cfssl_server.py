@@ -1,4 +1,4 @@
-"""A certificate authority for tests that speaks cfssl's `sign` endpoint over TLS, as a CA outside of the cluster."""
+"""An external CA for tests, which serves cfssl's `sign` endpoint over TLS."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _ROLES: dict[str, pki.Role] = {
 
 
 class CfsslServer:
-    """Signs whatever it is asked to; `answer` makes another answer of it, `requests` are the bodies it got."""
+    """Signs every request. `answer` can alter the response, and `requests` records the request bodies."""
 
     def __init__(self, root: pki.KeyPair | None = None, address: str = "127.0.0.1") -> None:
         self.root = root or pki.create_root(time.time(), "outside")
@@ -76,7 +76,7 @@ class CfsslServer:
         return 200, success(self.sign(body))
 
     def sign(self, body: dict[str, Any]) -> bytes:
-        """What a good CA gives."""
+        """Return the certificate that a correct CA would issue."""
         csr = body["certificate_request"].encode()
         if body["profile"] == "CA":
             return self._vouched(csr)
@@ -87,7 +87,7 @@ class CfsslServer:
         return pki.sign(self.root, csr, pki.Subject(subject["CN"], role, names["O"], addresses), time.time())
 
     def _vouched(self, csr: bytes) -> bytes:
-        """Another root's key, certified."""
+        """Cross-sign another root's key."""
         request, issuer = x509.load_pem_x509_csr(csr), pki.load_certificates(self.root.cert)[0]
         key = load_pem_private_key(self.root.key, None)
         assert isinstance(key, ec.EllipticCurvePrivateKey)

@@ -18,13 +18,13 @@ from tests.compose.differ import oracle
 from tests.e2e.cluster import until
 
 PATIENCE = 120
-"""Seconds that its containers have to end with it: what is left then goes on without it."""
+"""The seconds that dockerd's containers get to stop when it exits. Any that remain keep running without it."""
 
 
 @contextlib.contextmanager
 def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = ()) -> Iterator[str]:
-    """A dockerd that touches neither the machine's networks nor another dockerd; its address. It has no networks, but
-    for one that runs `inside` a network namespace, as `namespace` gives it. `more` are further flags."""
+    """Run a dockerd that touches neither the machine's networks nor another dockerd, and yield its address. It has no
+    networks, unless it runs `inside` a network namespace from `namespace`. `more` adds flags."""
     program = oracle("dockerd")
     directory.mkdir(parents=True)
     (directory / "config.json").write_text("{}")
@@ -51,13 +51,14 @@ def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = (
     finally:
         daemon.terminate()
         daemon.wait(PATIENCE + 30)
-        unmount_below(directory)  # it leaves the host's network there, once a container was on it
+        # dockerd leaves the host's network namespace mounted there once a container has used it
+        unmount_below(directory)
 
 
 @contextlib.contextmanager
 def namespace(name: str) -> Iterator[Sequence[str]]:
-    """A network namespace with nothing but a loopback; what a command begins with to run in it. (`ip netns exec` would
-    hide the cgroups.)"""
+    """Create a network namespace with only loopback, and yield the command prefix that enters it. (`ip netns exec`
+    would hide the cgroups.)"""
     subprocess.run(["ip", "netns", "add", name], check=True)
     try:
         subprocess.run(["ip", "-n", name, "link", "set", "lo", "up"], check=True)

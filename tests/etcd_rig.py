@@ -71,7 +71,7 @@ class Member:
             await asyncio.gather(self.supervision, return_exceptions=True)
 
     def kill(self) -> None:
-        """kill -9; the supervisor starts it again."""
+        """Send SIGKILL to etcd. The supervisor starts it again."""
         assert self.process.pid is not None
         os.kill(self.process.pid, signal.SIGKILL)
 
@@ -84,7 +84,8 @@ class Member:
 
 
 async def when_ready(change: Callable[[], Awaitable[T]], said: list[str] | None = None) -> T:
-    """Ask for a change of the group until it is ready for it, as the role manager does; `said` gets each reason."""
+    """Retry a membership change until etcd is ready for it, as the role manager does. `said` collects the reason for
+    each retry."""
     async with asyncio.timeout(60):
         while True:
             try:
@@ -121,7 +122,7 @@ class Group:
         return member
 
     async def join(self, through: Membership | None = None) -> Member:
-        """What `pyswarm join` does for a manager, and the leader's `through` for it."""
+        """Add a member, doing the work of both `pyswarm join` on a manager and the leader's `through`."""
         membership = through or self.membership()
         member = self.new_member()
         config = member.config
@@ -133,7 +134,8 @@ class Group:
         return member
 
     def store(self, *members: Member) -> EtcdStore:
-        """A connection that prefers the first of the members (all, in the order they joined)."""
+        """Return a connection that prefers the first of the given members (default: all, in the order in which they
+        joined)."""
         first, *others = members or self.members
         self.stores.append(first.store(*others))
         return self.stores[-1]

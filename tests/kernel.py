@@ -1,4 +1,4 @@
-"""What this machine's kernel does, where kernels differ."""
+"""Detects the behavior of this machine's kernel, where kernels differ."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from pathlib import Path
 
 
 def soft_limit(asked: int) -> int:
-    """What a cgroup of version 1 shows for this soft limit of memory: some kernels take one and keep none."""
+    """Return the value that cgroup v1 shows for this soft memory limit. Some kernels accept the limit but do not store
+    it."""
     group = Path(f"/sys/fs/cgroup/memory/soft-limit-{os.getpid()}")
     if not group.parent.is_dir():
         return asked

@@ -17,8 +17,8 @@ FIRST_PORT = 21000 + 900 * LANE
 
 
 def lab(letter: str) -> tuple[str, str]:
-    """Name and subnet of the lab that `letter` (a to t) stands for in this lane. The subnets are of the range that
-    RFC 2544 keeps for test networks."""
+    """Return the name and subnet of the lab `letter` (a to t) in this lane. The subnets come from the range that RFC
+    2544 reserves for test networks."""
     number = ord(letter) - ord("a")
     if not 0 <= number < 20:
         raise ValueError(f"{letter!r}: a lab is called by a letter from a to t")

@@ -1,7 +1,7 @@
-"""The store in memory: the contract of `manager.store` without etcd, with faults that a test can ask for.
+"""An in-memory store that implements the contract of `manager.store` without etcd, with faults that tests can inject.
 
-A `MemoryServer` is the cluster's data; a `MemoryStore` is one manager's connection to it, so a test can cut
-one manager off, lose an answer, or let a lease run out, while the others go on.
+A `MemoryServer` holds the cluster's data, and a `MemoryStore` is one manager's connection to it. A test can therefore
+partition one manager, lose a response or let a lease expire, while the other managers continue.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ class _Candidate:
 
 
 class MemoryServer:
-    """What etcd holds: objects, the log of changes, the election. Not bound to a loop until it is used."""
+    """The data that etcd would hold: objects, the log of changes, and the election. It binds to an event loop on first
+    use."""
 
     def __init__(self) -> None:
         self.revision = 0
@@ -96,7 +97,7 @@ class MemoryServer:
         return bool(self._candidates) and self._candidates[0] is entry
 
     def enlist(self, name: str, ttl: float) -> _Candidate:
-        self.expire(name)  # of a former process of this candidate
+        self.expire(name)  # the lease of this candidate's previous process
         self._leases += 1
         self.revision += 1
         entry = _Candidate(name, f"election/{self._leases:016x}", self.revision, ttl)
@@ -180,7 +181,8 @@ class MemoryServer:
 
     @property
     def news(self) -> asyncio.Event:
-        """Set at the next change of anything. Take it before looking, so that no change is missed."""
+        """Return an event that is set at the next change. Get it before reading the state, so that no change is
+        missed."""
         return self._news
 
     def since(self, after: int) -> list[Batch]:
@@ -191,7 +193,7 @@ class MemoryServer:
 
 
 def _check_size(changes: Sequence[Change], steps: Sequence[NameStep], fence: Fence | None) -> None:
-    """The limits that etcd has. Bytes are counted where there can be many: in secrets and configs."""
+    """Enforce etcd's size limits. Bytes are counted only in secrets and configs, which can be large."""
     check_operations(len(changes) + len(steps) + (fence is not None))
     bulky = [c.obj for c in changes if isinstance(c, Put) and isinstance(c.obj, (Secret, Config))]
     check_bytes(sum(len(obj.spec.data) for obj in bulky))
@@ -203,7 +205,8 @@ class MemoryStore:
     def __init__(self, server: MemoryServer | None = None) -> None:
         self.server = server if server is not None else MemoryServer()
         self.latency: Callable[[], float] | None = None
-        """Seconds that a request travels, asked for each way; None: no time, but others run in between."""
+        """Returns the delay in seconds for each direction of a request. With None there is no delay, but other tasks
+        still get to run."""
         self._cut = False
         self._lost_answers = 0
         self._refusals: list[Exception] = []
@@ -233,7 +236,7 @@ class MemoryStore:
         self._lost_answers += count
 
     def refuse(self, error: Exception) -> None:
-        """The next commit is not carried out and raises `error`. Calls add up."""
+        """Make the next commit fail with `error`, without being applied. Each call affects one more commit."""
         self._refusals.append(error)
 
     # ------------------------------------------------------------------------------------ the contract
@@ -296,7 +299,7 @@ class MemoryStore:
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
-        del until_gone  # leases run out by the clock alone here
+        del until_gone  # here, leases expire only by the clock
         return self._campaign(candidate, ttl)
 
     @asynccontextmanager

@@ -23,12 +23,12 @@ ObjectT = TypeVar("ObjectT", bound=Object)
 
 @dataclass
 class Backing:
-    """What an implementation gives the contract's tests."""
+    """The fixture that each implementation provides for the contract's tests."""
 
     connect: Callable[[], Store]
-    """Another connection to the same store."""
+    """Opens another connection to the same store."""
     crash: Callable[[], Awaitable[None]]
-    """The server dies without warning and comes back."""
+    """Kills the server without warning, and starts it again."""
     compact: Callable[[int], Awaitable[None]]
 
 
@@ -54,7 +54,7 @@ async def take(batches: AsyncIterator[Batch], count: int) -> list[Batch]:
 
 
 class StoreContract:
-    """Subclass it beside a fixture `backing`."""
+    """Subclass this in a module that defines the fixture `backing`."""
 
     # ------------------------------------------------------------------------- objects and versions
 
@@ -127,7 +127,7 @@ class StoreContract:
         with pytest.raises(Invalid, match="task t1 appears twice"):
             await backing.connect().commit([Put(task("t1")), Put(task("t1", slot=2))])
 
-    async def test_an_id_that_would_escape_its_place_is_invalid(self, backing: Backing) -> None:
+    async def test_an_id_that_would_escape_its_prefix_is_invalid(self, backing: Backing) -> None:
         for id in ("", "a/b"):
             with pytest.raises(Invalid, match="cannot be stored"):
                 await backing.connect().commit([Put(task(id))])
@@ -194,7 +194,7 @@ class StoreContract:
         stop = asyncio.Event()
 
         async def disturb() -> None:
-            """Two objects, at both ends of the list, come and go together."""
+            """Repeatedly create and delete two objects together, one at each end of the list."""
             version = 0
             while not stop.is_set():
                 ends = [at(task(id), version) for id in ("aa", "zz")]
@@ -210,7 +210,7 @@ class StoreContract:
         ends = [found.pop("aa", 0), found.pop("zz", 0)]
         assert found == versions
         assert ends[0] == ends[1] <= listing.revision
-        # All that happened after the listing's revision, and nothing else, is in a watch from there.
+        # A watch from the listing's revision yields exactly the changes after that revision.
         async with store.watch(listing.revision) as batches:
             end = await store.commit([Put(task("end"))])
             there = bool(ends[0])
@@ -221,7 +221,7 @@ class StoreContract:
 
     # ---------------------------------------------------------------------------------------- names
 
-    async def test_a_name_is_taken_once_per_kind(self, backing: Backing) -> None:
+    async def test_a_name_is_unique_within_a_kind(self, backing: Backing) -> None:
         store = backing.connect()
         await store.commit([Put(service("s1", "web")), Put(Network(id="n1", spec=NetworkSpec(name="web")))])
         with pytest.raises(StaleWrite, match="a service named 'web' exists already") as caught:
@@ -303,7 +303,7 @@ class StoreContract:
         await store.commit([Delete(obj) for obj in rest])
         await store.commit([Put(service(f"n{name}", name)) for name in ("a", "b", "c")])
 
-    async def test_taking_the_name_of_one_that_goes(self, backing: Backing) -> None:
+    async def test_the_name_of_a_deleted_object_can_be_taken(self, backing: Backing) -> None:
         store = backing.connect()
         first = await store.commit([Put(service("s1", "a")), Put(service("s2", "b"))])
         await store.commit([Put(at(service("s1", "b"), first)), Delete(at(service("s2", "b"), first))])
@@ -355,7 +355,7 @@ class StoreContract:
             (both, [("service", "s1")])
         ]
 
-    async def test_watch_after_now_shows_the_future_alone(self, backing: Backing) -> None:
+    async def test_watch_from_the_current_revision_shows_only_later_commits(self, backing: Backing) -> None:
         store = backing.connect()
         await store.commit([Put(task("t0"))])
         async with store.watch((await store.list()).revision) as batches:
@@ -386,7 +386,7 @@ class StoreContract:
         async with store.watch(revisions[2]) as batches:
             assert [b.revision for b in await take(batches, 2)] == revisions[3:]
 
-    async def test_a_watch_goes_on_over_a_crash(self, backing: Backing) -> None:
+    async def test_a_watch_continues_across_a_crash(self, backing: Backing) -> None:
         store = backing.connect()
         revisions = [await store.commit([Put(task("t0"))])]
         async with store.watch(revisions[0] - 1) as batches:
@@ -418,7 +418,7 @@ class StoreContract:
             assert not await is_done(asyncio.create_task(leadership.lost()))
         assert await within(waiting, 2.0) == "two"
 
-    async def test_a_fenced_commit_needs_the_lead(self, backing: Backing) -> None:
+    async def test_a_fenced_commit_needs_leadership(self, backing: Backing) -> None:
         one, two = backing.connect(), backing.connect()
         async with one.campaign("one") as leadership:
             old = leadership.fence
@@ -433,13 +433,13 @@ class StoreContract:
             await two.commit([Put(task("t3"))], leadership.fence)
         assert {o.id for o in (await one.list()).objects} == {"t1", "t3"}
 
-    async def test_deposed_comes_before_stale(self, backing: Backing) -> None:
+    async def test_deposed_takes_precedence_over_stale(self, backing: Backing) -> None:
         store = backing.connect()
         await store.commit([Put(task("t1"))])
         with pytest.raises(Deposed):
             await store.commit([Put(task("t1"))], Fence("election/none", 7))
 
-    async def test_a_candidate_that_gives_up_is_passed_over(self, backing: Backing) -> None:
+    async def test_a_candidate_that_withdraws_is_skipped(self, backing: Backing) -> None:
         one, two, three = (backing.connect() for _ in range(3))
         async with one.campaign("one"):
             waiting = asyncio.create_task(lead_once(two, "two"))
@@ -451,7 +451,7 @@ class StoreContract:
             assert not await is_done(last)
         assert await within(last, 3.0) == "three"
 
-    async def test_a_restarted_candidate_does_not_wait_for_its_former_self(self, backing: Backing) -> None:
+    async def test_a_restarted_candidate_does_not_wait_for_its_previous_lease(self, backing: Backing) -> None:
         killed, again = backing.connect(), backing.connect()
         async with killed.campaign("one", ttl=30) as former:
             async with asyncio.timeout(2), again.campaign("one") as leadership:
@@ -460,8 +460,8 @@ class StoreContract:
                     await killed.commit([Put(task("t1"))], former.fence)
                 await again.commit([Put(task("t1"))], leadership.fence)
 
-    async def test_the_lead_is_held_while_its_patience_changes(self, backing: Backing) -> None:
-        """What is written at the same time is written once; nobody comes in between."""
+    async def test_leadership_is_held_while_the_lease_duration_changes(self, backing: Backing) -> None:
+        """Concurrent writes are applied exactly once, and no other candidate leads in between."""
         one, two = backing.connect(), backing.connect()
         async with one.campaign("one") as leadership:
             lost = asyncio.create_task(leadership.lost())
@@ -516,7 +516,7 @@ async def lead_once(store: Store, name: str) -> str | None:
 
 
 async def eventually(store: Store, obj: Task) -> int:
-    """Create the object however often that takes; an attempt may have worked without saying so."""
+    """Retry until the object is created. An attempt may have succeeded although it reported an error."""
     while True:
         try:
             return await store.commit([Put(obj)])
@@ -529,6 +529,6 @@ async def eventually(store: Store, obj: Task) -> int:
 
 
 async def is_done(task: asyncio.Task[T]) -> bool:
-    """Whether it ends within a moment."""
+    """Return whether the task finishes within a short time."""
     done, _ = await asyncio.wait({task}, timeout=0.2)
     return bool(done)

@@ -1,8 +1,8 @@
 """What programs and scripts can use of pyswarm: commands with their flags, routes of the Engine API, gRPC methods, and
 the functions and classes of the packages `compose` and `pyswarm`.
 
-`python -m tests.surface FILE` writes it down, once for each release; tests/unit/test_released.py holds later versions
-to it. Modules are imported by their first names, to which every release answers.
+`python -m tests.surface FILE` records this once for each release, and tests/unit/test_released.py checks later versions
+against it. Modules are imported by their original names, which work in every release.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ import click
 
 PACKAGES = ("compose", "pyswarm")
 INNER = ("pyswarm.v1", "pyswarm.cli")
-"""Made from proto/, and the command line's own."""
+"""Packages that are not public: code generated from proto/, and the command line's internals."""
 
 
 def commands() -> Mapping[str, Sequence[str]]:
-    """Every command by its whole name, with its options."""
+    """Return every command by its full name, with its options."""
     root: click.Group = importlib.import_module("pyswarm.cli.main").cli
     found: dict[str, Sequence[str]] = {}
 
@@ -59,8 +59,8 @@ def methods() -> Sequence[str]:
 
 
 def functions() -> Mapping[str, Sequence[str] | None]:
-    """Public functions, classes and methods by import path, with their parameters: `*` before those that catch the
-    rest, `!` behind those that must be given. None for what is no plain function."""
+    """Return the public functions, classes and methods by import path, with their parameters. `*` marks variadic
+    parameters and `!` marks required ones. The value is None for anything that is not a plain function."""
     found: dict[str, Sequence[str] | None] = {}
     for module in _modules():
         for name, value in vars(module).items():

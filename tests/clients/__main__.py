@@ -1,7 +1,7 @@
 """`python -m tests.clients [--record] [DAY...]`: runs sessions of Docker's clients ("days") against a real dockerd and
 a pyswarm cluster. Prints the responses that differ, and exits with 1 if any do.
 
-`--record` keeps what dockerd answered for the tests, which have none.
+`--record` saves dockerd's responses for the tests, which run without a dockerd.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.e2e.cluster import Cluster
 
 PORT = 18080
 PATIENCE = 1200
-"""Seconds for a day; Ansible's is long."""
+"""The time limit for one session, in seconds. Ansible's session is long."""
 
 
 def main() -> int:

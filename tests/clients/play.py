@@ -31,9 +31,9 @@ DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
     "ansible": ("python", (sys.executable, "ansible_plays.py")),
     "ansible_short": ("python", (sys.executable, "ansible_plays.py", "short")),
 }
-"""What plays each day, and what it wants installed (`install.sh`)."""
+"""For each session, the command that runs it and the clients that it needs (see `install.sh`)."""
 LONG = ("ansible",)
-"""Minutes of the client's own time: for `make compare-clients` alone."""
+"""Sessions that take minutes, and run only in `make compare-clients`."""
 RYUK = ("testcontainers/ryuk:0.8.1", "testcontainers/ryuk:0.11.0")
 """The reapers that Testcontainers for Python and for node ask for."""
 MASKS: Sequence[tuple[str, str]] = (
@@ -48,27 +48,27 @@ MASKS: Sequence[tuple[str, str]] = (
     (r"rpc error: code = \w+ desc = ", ""),
     (r"volume (\S+) not found", r"get \1: no such volume"),
 )
-"""What is another at every play."""
+"""Patterns for output that differs on every run, and their replacements."""
 
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """Where a day is played."""
+    """The engine that a session runs against."""
 
     address: str
     port: int
-    """Free, for what is published."""
+    """A free port for the session to publish."""
     inside: Sequence[str] = ()
-    """What a command begins with to reach published ports (`tests.dockerd.namespace`)."""
+    """The command prefix that gives access to published ports (`tests.dockerd.namespace`)."""
 
 
 def expected(day: str) -> Path:
-    """What dockerd answered."""
+    """Return the output that was recorded from dockerd."""
     return HERE / "answers" / f"{day}.txt"
 
 
 def play(day: str, engine: Engine, directory: Path, *, seconds: float = 280) -> str:
-    """What the day's program printed, in an empty `directory`; masked."""
+    """Run the session in an empty `directory`, and return its masked output."""
     wants, command = DAYS[day]
     if wants:
         subprocess.run([HERE / "install.sh", wants], check=True)
@@ -93,7 +93,7 @@ def play(day: str, engine: Engine, directory: Path, *, seconds: float = 280) -> 
 
 
 def masked(text: str, words: Mapping[str, str]) -> str:
-    """Without what is another at every play."""
+    """Replace the parts of the output that differ on every run."""
     for word, name in words.items():
         text = text.replace(word, name)
     for pattern, name in MASKS:
@@ -102,7 +102,7 @@ def masked(text: str, words: Mapping[str, str]) -> str:
 
 
 def environment(engine: Engine, directory: Path) -> dict[str, str]:
-    """With docker's command line and its plugins, and a home of its own."""
+    """Return an environment with Docker's CLI, its plugins, and a separate home directory."""
     plugins = directory / "home" / ".docker" / "cli-plugins"
     if not plugins.exists():
         plugins.mkdir(parents=True)
@@ -118,14 +118,14 @@ def environment(engine: Engine, directory: Path) -> dict[str, str]:
         "NODE_MODULES": str(build / "node" / "node_modules"),
         "PYTHONPATH": str(build / "python"),
         "PYTHONWARNINGS": "ignore",
-        # Else Testcontainers goes by whether the machine looks like a container.
+        # Otherwise Testcontainers would decide by whether the machine looks like a container.
         "TESTCONTAINERS_CONNECTION_MODE": "docker_host",
         "TESTCONTAINERS_HOST_OVERRIDE": "127.0.0.1",
     }
 
 
 def furnish(engine: Engine, directory: Path, *, reapers: bool) -> None:
-    """The images that the days begin with."""
+    """Load the images that the sessions need."""
     client = docker.DockerClient(base_url=engine.address, timeout=120)
     try:
         if not client.images.list("busybox"):

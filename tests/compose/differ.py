@@ -70,7 +70,7 @@ def _case(directory: Path) -> Case:
 
 
 def oracle(program: str = "docker-compose") -> str:
-    """A program to compare with (docker-compose or docker); fetched when it is not there."""
+    """Return the path of a reference program (docker-compose or docker). It is downloaded if it is missing."""
     result = subprocess.run([HERE / "get_oracle.sh", program], capture_output=True, text=True, check=False)
     if result.returncode:
         raise AssertionError(f"cannot fetch {program} to compare with:\n{result.stderr}")
@@ -81,7 +81,8 @@ _SEEN: dict[str, tuple[Json | None, str]] = {}
 
 
 def theirs(program: str, case: Case, *, remember: bool = False) -> tuple[Json | None, str]:
-    """docker compose's canonical form, or None and its message. `remember` runs a case of the corpus once."""
+    """Return Docker Compose's canonical form, or None and its error. With `remember`, the result for a corpus case is
+    cached."""
     key = " ".join(map(str, case.files))
     if not remember:
         return _theirs(program, case)
@@ -177,7 +178,7 @@ def differences(mine: Json, other: Json, path: str = "") -> list[str]:
 
 
 def compare(program: str, case: Case) -> list[str]:
-    """How our reading of a case differs from docker compose's."""
+    """Return the differences between pyswarm's and Docker Compose's result for a case."""
     mine, my_error = ours(case)
     other, their_error = theirs(program, case, remember=True)
     if mine is None and other is None:

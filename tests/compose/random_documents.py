@@ -230,7 +230,7 @@ POOL: dict[str, list[Any]] = {
 }
 """Attribute -> values to draw from."""
 NOT_MERGED = frozenset(("gpus",))
-"""docker compose cannot put one over the other in every form."""
+"""Attributes that Docker Compose cannot merge in every notation."""
 
 
 class Documents:
@@ -255,7 +255,7 @@ class Documents:
         }
 
     def override(self, project: Document) -> Document:
-        """Another file for the same services: mostly the attributes that they have already."""
+        """Return an override file for the same services, mostly with attributes that they already have."""
         services: Document = {}
         for name, service in project["services"].items():
             said = [key for key in service if key in POOL and key not in NOT_MERGED]

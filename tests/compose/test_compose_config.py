@@ -55,7 +55,7 @@ def _theirs(oracle: str, case: Case, *flags: str) -> str | None:
 
 
 @pytest.mark.parametrize("flag", FLAGS)
-def test_passes_can_be_left_out(oracle: str, flag: str) -> None:
+def test_loader_passes_can_be_skipped(oracle: str, flag: str) -> None:
     problems: list[str] = []
     for name, case in CASES:
         other = _theirs(oracle, case, flag, "--format", "json")
@@ -106,14 +106,14 @@ def test_lists(
         if other is None:
             continue
         assert code == 0, f"{name}: {mine.err}"
-        if flag == "--variables":  # docker compose leaves out those of the name, and some of included files
+        if flag == "--variables":  # Docker Compose omits the variables in `name`, and some in included files
             assert {row[0] for row in _rows(other)} <= {row[0] for row in _rows(mine.out)}, name
         else:
             assert _rows(mine.out) == _rows(other), name
 
 
 def _rows(text: str) -> list[list[str]]:
-    """Lines as words, in order: docker compose prints in the order of a Go map."""
+    """Return the lines as sorted lists of words, because Docker Compose prints them in the random order of a Go map."""
     return sorted(line.split() for line in text.splitlines() if line.strip())
 
 
@@ -127,7 +127,7 @@ def test_environment(
     (tmp_path / ".env").write_text("ONE=1\nTWO=${ONE}2\n")
     (tmp_path / "compose.yml").write_text("services: {a: {image: 'a:${TWO}'}}\n")
     arguments = ["-p", "x", "-f", str(tmp_path / "compose.yml")]
-    # A program that pytest starts without a terminal may be told of one that is not there.
+    # A program that pytest starts without a terminal may inherit variables that describe one.
     environment = {key: text for key, text in os.environ.items() if key not in ("COLUMNS", "LINES")}
     done = subprocess.run(
         [oracle, *arguments, "config", "--environment"],

@@ -64,7 +64,7 @@ def test_canonical_form_is_a_fixed_point(
 
 
 def test_docker_compose_reads_our_output(oracle: str, tmp_path: Path) -> None:
-    """What we print is a Compose file: docker compose reads it as the same project."""
+    """Our output is a valid Compose file, which Docker Compose reads as the same project."""
     for name, case in VALID:
         if name in KNOWN:
             continue
@@ -96,5 +96,5 @@ def test_random_documents(oracle: str, seed: int, tmp_path: Path) -> None:
         assert mine is not None, problems
 
 
-def test_known_differences_name_cases() -> None:
+def test_every_known_difference_names_an_existing_case() -> None:
     assert set(KNOWN) <= {name for name, _ in VALID}

@@ -31,11 +31,11 @@ EXTRA = {
     "services.*.x-pyswarm": "what a cluster adds",
     "volumes.*.x-pyswarm": "the same",
 }
-"""Attributes that we have and the schema does not, with all below them."""
+"""Attributes that pyswarm has and the schema lacks, including their nested attributes."""
 OWN = {"x-pyswarm", "pre_start"}
 """Attributes of a service that the schema does not have."""
 UNLISTED = {f"{kind}.*.external.name" for kind in ("configs", "networks", "secrets", "volumes")}
-"""Read, and turned into `name` with a warning: the schema calls them deprecated."""
+"""Attributes that the schema marks as deprecated. pyswarm converts them to `name`, with a warning."""
 LENIENT = dict.fromkeys(
     [
         "annotations",
@@ -65,7 +65,7 @@ LENIENT = dict.fromkeys(
     ],
     "the same word twice counts once: docker compose drops repeats before it checks",
 ) | {"cpu_percent": "a fraction of a percent is a number too"}
-"""Attributes where we take what the schema refuses."""
+"""Attributes for which pyswarm accepts values that the schema refuses."""
 STRICT = (
     dict.fromkeys(
         [
@@ -123,12 +123,12 @@ STRICT = (
         "storage_opt": "values must be text: docker compose refuses the others as well, after the schema took them"
     }
 )
-"""Attributes where we refuse what the schema takes."""
+"""Attributes for which pyswarm refuses values that the schema accepts."""
 
 
 @functools.cache
 def schema() -> dict[str, Any]:
-    """The schema that the program carries."""
+    """Return the schema that is embedded in the docker-compose program."""
     text = Path(differ.oracle()).read_bytes()
     start = text.rfind(b"{", 0, text.index(b'"$id": "compose_spec.json"'))
     found, _ = json.JSONDecoder().raw_decode(text[start : start + 400_000].decode("utf-8", "replace"))
@@ -255,7 +255,7 @@ def _generated(part: dict[str, Any]) -> st.SearchStrategy[Any]:
 
 
 def _number_or_text(value: Any) -> str:
-    """The same for values that JSON has as one: 0, 0.0 and -0.0."""
+    """Return one key for values that JSON treats as equal: 0, 0.0 and -0.0."""
     return repr(value + 0.0 if type(value) in (int, float) else value)
 
 

@@ -1,6 +1,6 @@
 """Compares the specs from a file with the specs from `docker stack config`'s output for it.
 
-docker's client knows Compose files up to version 3.13 only; what it takes must mean the same here.
+Docker's client supports Compose files only up to version 3.13. A file that it accepts must mean the same to pyswarm.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ REFUSED = {
     "attributes/isolation": "docker sends it to nodes that have no use for it",
     "attributes/network_mode": "docker gives each container a network of its own, whatever the file says",
 }
-"""Case -> why we refuse what docker takes."""
+"""For each case that Docker accepts and pyswarm refuses, the reason."""
 
 
 @pytest.fixture(scope="session")
@@ -68,8 +68,8 @@ def _stack_config(docker: str, case: Case, environment: dict[str, str]) -> str |
     return None if result.returncode else result.stdout
 
 
-def test_docker_takes_enough_of_the_corpus(docker: str) -> None:
-    """The comparison is worth something."""
+def test_docker_accepts_enough_of_the_corpus(docker: str) -> None:
+    """Otherwise the comparison would prove little."""
     environment = {**differ.ENVIRONMENT, "HOME": os.environ.get("HOME", "/root")}
     taken = [name for name, case in CASES if _stack_config(docker, case, environment) is not None]
     assert len(taken) > 60
@@ -83,7 +83,7 @@ def test_same_specs(docker: str, name: str, case: Case, tmp_path: Path) -> None:
         "COMPOSE_DISABLE_ENV_FILE": "1",
     }
     if case.env_files or (case.directory / ".env").exists():
-        return  # the client knows no environment files for variables
+        return  # Docker's client does not read variables from env files
     text = _stack_config(docker, case, environment)
     if text is None:
         return  # newer than the client: nothing to compare

@@ -18,8 +18,8 @@ HOST = "127.0.0.1"
 
 @contextmanager
 def sftp(directory: Path) -> Iterator[str]:
-    """A repository at Debian's sshd. root's ssh knows the server and its key by a name, as an administrator would have
-    written it down."""
+    """Run Debian's sshd and yield a repository on it. The server and its host key are added to root's SSH configuration
+    under a name, as an administrator would do."""
     program = shutil.which("sshd", path="/usr/sbin:/usr/local/sbin")
     assert program, "the package openssh-server is needed"
     (port,) = _free_ports(1)
@@ -34,7 +34,7 @@ def sftp(directory: Path) -> Iterator[str]:
     )
     name = f"pyswarm-backups-{port}"
     settings = Path(f"/etc/ssh/ssh_config.d/{name}.conf")
-    Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)  # made by its service otherwise
+    Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)  # normally created by sshd's systemd service
     with _running([program, "-D", "-e", "-f", str(directory / "sshd_config")], port, directory / "sshd.log"):
         try:
             settings.write_text(
@@ -48,7 +48,7 @@ def sftp(directory: Path) -> Iterator[str]:
 
 @contextmanager
 def s3(directory: Path) -> Iterator[tuple[str, str]]:
-    """A repository at SeaweedFS, and the lines of the secret that let in."""
+    """Run SeaweedFS, and yield an S3 repository on it and the credentials for the backup secret."""
     program = shutil.which("weed")
     assert program, "the program weed is needed: it is SeaweedFS, of conda-forge and of its makers"
     directory.mkdir()

@@ -53,7 +53,7 @@ def looking(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
 
 
 def _is_wrong(said: ConsoleMessage) -> bool:
-    """Browsers report what a server refuses as errors, too."""
+    """Return whether a console message is a real error. Browsers also log refused requests as errors."""
     return said.type == "error" and "the server responded with a status of" not in said.text
 
 

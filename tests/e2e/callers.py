@@ -21,22 +21,22 @@ REQUEST = b"GET / HTTP/1.0\r\n\r\n"
 @dataclass(frozen=True, slots=True)
 class Failure:
     begun: float
-    """By the monotonic clock."""
+    """The start time, on the monotonic clock."""
     seconds: float
     why: str
 
 
 @dataclass(slots=True)
 class Calls:
-    """What one caller has met."""
+    """The results of one caller's requests."""
 
     good: int = 0
     failures: list[Failure] = field(default_factory=list[Failure])
 
 
 class Caller:
-    """A thread in a network namespace that opens so many connections a second to a place, each for one request, and
-    holds some open besides without asking anything."""
+    """A thread in a network namespace that opens connections to a target at a fixed rate, with one request each. It
+    also keeps some idle connections open."""
 
     def __init__(self, netns: Path, host: str, port: int, *, rate: float, kept: int) -> None:
         """`host` is an address, or a name that the resolver of the namespace knows."""
@@ -95,13 +95,13 @@ class Caller:
             self.calls.failures.append(Failure(begun, time.monotonic() - begun, repr(exc)))
 
     def stop(self) -> Calls:
-        """Once those under way have ended."""
+        """Stop, after the requests in flight have finished."""
         self._done.set()
         self._thread.join()
         return self.calls
 
     def silent(self) -> int:
-        """How many of the held connections neither answer a request nor have ended; they are closed."""
+        """Count the idle connections that are still open but do not answer a request, and close them."""
         found = 0
         for item in self.kept:
             with item, contextlib.suppress(ConnectionError):

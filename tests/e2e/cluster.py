@@ -111,7 +111,7 @@ class Cluster:
     # ------------------------------------------------------------------------------ the API
 
     def ask(self, work: Callable[[Client], object]) -> object:
-        """Run a coroutine function over a client."""
+        """Run a coroutine function with a client, and return its result."""
 
         async def go() -> object:
             async with Client.local(self.run / "pyswarm.sock") as client:
@@ -173,7 +173,7 @@ class Cluster:
         return supervisor.holder(self.run / f"{daemon_name}.lock")
 
     def conmons(self) -> dict[str, int]:
-        """task id -> pid of its monitor."""
+        """Map each task id to the pid of its conmon."""
         found: dict[str, int] = {}
         for pid, arguments in processes(f"{self.run}/agent").items():
             if arguments[0].endswith("conmon"):
@@ -181,7 +181,7 @@ class Cluster:
         return found
 
     def containers(self) -> dict[str, int]:
-        """task id -> pid of the container's first process, of those that live."""
+        """Map the task id of each live container to the pid of its first process."""
         found: dict[str, int] = {}
         for path in (self.run / "agent" / "runc").glob("*/state.json"):
             try:

@@ -27,7 +27,7 @@ def _start(directory: Path) -> Cluster:
 
 
 def _show_logs(cluster: Cluster) -> None:
-    """Captured by pytest, and shown when the test has failed."""
+    """Print the daemons' logs. pytest shows this output only if the test has failed."""
     for log in sorted((cluster.state / "log").glob("*.log")):
         print(f"--- {log.name}")
         print("\n".join(log.read_text(errors="replace").splitlines()[-60:]))
@@ -44,8 +44,8 @@ def lasting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def shared(lasting: Cluster) -> Iterator[Cluster]:
-    """A cluster that tests share: each removes the services it made. A module's images are removed after it, because an
-    image that already exists would not be built again."""
+    """A cluster that tests share. Each test removes the services that it created. A module's images are removed after
+    the module, because an image that already exists would not be built again."""
     before = _images(lasting)
     yield lasting
     if made := _images(lasting) - before:

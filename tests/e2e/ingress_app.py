@@ -15,7 +15,7 @@ CLOSE = 8
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     wbufsize = -1
-    """A response is sent in one piece. One that is cut off in the middle could not be repeated."""
+    """Send each response in one write. The proxy could not retry a request whose response was cut off in the middle."""
 
     def do_GET(self):
         if key := self.headers["Sec-WebSocket-Key"]:

@@ -27,7 +27,8 @@ class LabCluster(Cluster):
     """A cluster on a lab's machines. It starts empty: `init` creates it, and `join` adds machines."""
 
     def __init__(self, letter: str, managers: int, workers: int, private_dirs: Sequence[str] = ()) -> None:
-        """`letter`: see `tests.lane.lab`; each module has its own."""
+        """`letter` selects the lab's name and subnet (see `tests.lane.lab`). Each test module uses a different
+        letter."""
         name, subnet = lane.lab(letter)
         self.directory = Path(tempfile.mkdtemp(prefix="pslab-", dir="/var/tmp"))
         self.lab = Lab.up(
@@ -59,7 +60,7 @@ class LabCluster(Cluster):
                 print(f"--- {machine.name} {log.name}", *lines[-40:], sep="\n")
 
     def keep_logs(self, directory: Path) -> Path:
-        """Copy the logs of all machines there, in place of what is there; returns the directory."""
+        """Copy all machines' logs to a directory, replacing its content, and return the directory."""
         shutil.rmtree(directory, ignore_errors=True)
         for machine in self.lab.machines:
             target = directory / machine.name
@@ -108,7 +109,7 @@ class LabCluster(Cluster):
         )
 
     def where(self, tasks: Sequence[Task]) -> list[str]:
-        """The machines that tasks are on, in the tasks' order."""
+        """Return the name of each task's machine, in the order of the tasks."""
         names = {node.id: name for name, node in self.nodes().items()}
         return [names[task.node_id] for task in tasks]
 
@@ -119,7 +120,7 @@ class LabCluster(Cluster):
 
 
 def containers_of(machine: Machine) -> dict[str, int]:
-    """task id -> pid of the container's first process, of those that live on this machine."""
+    """Map the task id of each live container on this machine to the pid of its first process."""
     found: dict[str, int] = {}
     for path in (machine.run / "agent" / "runc").glob("*/state.json"):
         try:

@@ -28,7 +28,7 @@ def serves(pid: int) -> bool:
 
 
 def processes(mark: str) -> dict[int, list[str]]:
-    """pid -> arguments of the processes that have `mark` in their command line."""
+    """Map pid to arguments for the processes that have `mark` in their command line."""
     found: dict[int, list[str]] = {}
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
@@ -40,7 +40,7 @@ def processes(mark: str) -> dict[int, list[str]]:
 
 @dataclass(frozen=True)
 class Machine:
-    """Everything that pyswarm makes outside its own directories, as sorted tuples."""
+    """Everything that pyswarm creates outside its own directories, as sorted tuples."""
 
     processes: tuple[str, ...]
     mounts: tuple[str, ...]
@@ -51,8 +51,8 @@ class Machine:
 
     @classmethod
     def look(cls, mark: str) -> Machine:
-        """`mark` is the directory that the cluster under test lives in; links, tables and cgroups are the
-        machine's, all of them."""
+        """Take a snapshot of the machine. `mark` is the directory of the cluster under test. Links, nftables tables and
+        cgroups are listed for the whole machine."""
         mounts = [line for line in Path("/proc/self/mounts").read_text().splitlines() if mark in line]
         tables = json.loads("".join(_lines("nft", "-j", "list", "tables")) or "{}").get("nftables", [])
         links = json.loads("".join(_lines("ip", "-j", "link")) or "[]")

@@ -80,19 +80,19 @@ def add_libraries(root: Path, program: Path) -> None:
 
 
 class Clients:
-    """Write numbers one after the other, and remember which ones the database has acknowledged, and when."""
+    """Clients that write consecutive numbers, and record which ones the database has acknowledged, and when."""
 
     def __init__(self, address: str) -> None:
         self._psql = ["psql", "-qAtX", f"host={address} port={PORT} user=postgres connect_timeout=2"]
         self.acknowledged: dict[int, float] = {}
-        """When the database had each number."""
+        """The time at which the database acknowledged each number."""
         self.longest = 0.0
-        """Seconds between two acknowledgements, at most."""
+        """The longest time between two acknowledgements, in seconds."""
         self._last = time.monotonic()
         self._over = threading.Event()
 
     def ask(self, query: str) -> str | None:
-        """The answer, or None when there is none."""
+        """Run a query, and return its result, or None if it failed."""
         result = subprocess.run([*self._psql, "-c", query], capture_output=True, text=True, check=False)
         return result.stdout.strip() if result.returncode == 0 else None
 
@@ -110,7 +110,7 @@ class Clients:
             self.acknowledged[number] = time.time()
 
     def lost(self) -> dict[int, float]:
-        """What was acknowledged and is not there."""
+        """Return the acknowledged numbers that are missing from the database."""
         known = dict(self.acknowledged)
         there = self.ask("SELECT n FROM t GROUP BY n HAVING count(*) = 20")
         assert there is not None, "the database answers, and has its table"

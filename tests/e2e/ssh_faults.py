@@ -69,7 +69,7 @@ def test_init_continues_after_a_cut_connection(site: Site, step: str) -> None:
     assert ".pyswarm-install" not in site.servers[0].run("ls", "-A", "/opt")
 
 
-def test_managers_are_added_once_and_take_over(site: Site) -> None:
+def test_managers_are_added_once_and_the_context_fails_over_to_them(site: Site) -> None:
     site.start(servers=3)
     site.pyswarm("init ssh://root@server1")
     site.pyswarm("context export direct direct.context")
@@ -78,7 +78,7 @@ def test_managers_are_added_once_and_take_over(site: Site) -> None:
     assert "already in the cluster" in site.pyswarm(add, input=PASSWORD)
     assert len(site.pyswarm("node ls -q --filter role=manager").split()) == 3
 
-    # A context without SSH, from before the other managers were added
+    # A context without SSH, created before the other managers were added
     def direct(*arguments: str) -> str:
         return site.servers[1].run("/usr/local/bin/pyswarm", *arguments, ok=False)
 
@@ -96,7 +96,7 @@ def test_managers_are_added_once_and_take_over(site: Site) -> None:
     site.pyswarm("backup saved --passphrase-file passphrase")
     assert (site.home / "saved").stat().st_size > 1000
 
-    # A limited certificate, through a login that has no rights of its own
+    # A limited user's certificate, sent through an unprivileged SSH login
     site.servers[0].run("useradd", "--shell", "/bin/sh", "--password", "*", "ci")
     assert "no access" in site.pyswarm("-H ssh://ci@server1 node ls", code=1)
     site.pyswarm("user create ci --role operator=shop")

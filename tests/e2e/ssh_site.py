@@ -18,7 +18,7 @@ from tests.e2e.cluster import until
 from tests.e2e.systemd_machine import SystemdMachine
 
 PASSWORD = "correct horse $battery"
-"""Of the user `ann`, who may use sudo on every server."""
+"""The password of the user `ann`, who may use sudo on every server."""
 OPEN_PORTS = "22, 8080"
 NOBODY = 65534
 _CHECKOUT = Path(__file__).parents[2]
@@ -137,7 +137,7 @@ class Site:
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
-            start_new_session=True,  # no terminal on which ssh could ask
+            start_new_session=True,  # so that ssh has no terminal to prompt on
         )
 
     def run(self, *command: str | Path, input: str = "", code: int | None = 0) -> str:

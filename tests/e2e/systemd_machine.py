@@ -20,8 +20,9 @@ _NAMESPACES = ("--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup")
 
 
 class SystemdMachine:
-    """`boot` starts it and waits until systemd says that it runs; `shut_down` ends it in order, `cut_power`
-    everything on it at once; it can boot again from its disk. `close` leaves nothing of it."""
+    """`boot` starts the machine and waits until systemd reports that it is running. `shut_down` shuts it down cleanly,
+    and `cut_power` kills all its processes at once; it can then boot again from its disk. `close` removes it
+    completely."""
 
     def __init__(self, directory: Path) -> None:
         if not SYSTEMD.exists():
@@ -49,7 +50,7 @@ class SystemdMachine:
         until(self._is_up, "systemd runs")
 
     def cut_power(self) -> None:
-        """Every process of the machine is gone when this returns."""
+        """Kill every process of the machine, and wait until they are gone."""
         if self._unshare is None:
             return
         with contextlib.suppress(ProcessLookupError):
@@ -58,7 +59,7 @@ class SystemdMachine:
         self._unshare = None
 
     def shut_down(self) -> None:
-        """As by its power button; returns when it is off."""
+        """Shut the machine down cleanly, and wait until it is off."""
         assert self._unshare is not None, "the machine is off already"
         self.run("systemctl", "--no-block", "poweroff")
         self._unshare.wait(100)
@@ -76,7 +77,7 @@ class SystemdMachine:
     # ------------------------------------------------------------------------------ on it
 
     def run(self, *command: str, ok: bool = True) -> str:
-        """Run a command on the machine as root; its standard output."""
+        """Run a command on the machine as root, and return its standard output."""
         done = subprocess.run(
             [
                 *("nsenter", "-t", str(self._init()), "-m", "-p", "-n", "-i", "-u", "-C", "-r", "-w"),
@@ -93,20 +94,20 @@ class SystemdMachine:
 
     @property
     def pid(self) -> int:
-        """The id, on the host, of the machine's first process."""
+        """The host's pid of the machine's first process."""
         return self._init()
 
     def pyswarm(self, *arguments: str) -> str:
         return self.run(sys.executable, "-m", "cli.main", *arguments)
 
     def unit(self, name: str, attribute: str) -> str:
-        """An attribute of a unit, as `systemctl show` has it."""
+        """Return a property of a unit, from `systemctl show`."""
         return self.run("systemctl", "show", "--property", attribute, "--value", name).strip()
 
     # ------------------------------------------------------------------------------ behind it
 
     def _init(self) -> int:
-        """The process id, here, of the machine's process 1; 0 before there is one."""
+        """Return the host's pid of the machine's process 1, or 0 if it has not started yet."""
         assert self._unshare is not None, "the machine is off"
         if self._unshare.poll() is not None:
             raise AssertionError(f"the machine does not boot: {(self.directory / 'console').read_text()}")

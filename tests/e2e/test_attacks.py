@@ -85,7 +85,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def well(target: Cluster) -> None:
-    """It answers people and its own agent."""
+    """Check that the manager still answers users and its own agent."""
     assert target.cli("node", "ls", "--filter", "role=manager", "--format", "{{.Status}}") == "Ready\n"
 
 
@@ -96,7 +96,7 @@ def nodes(target: Cluster) -> list[Node]:
 # ------------------------------------------------------------------------------------------ strangers
 
 
-def test_tokens_that_are_not_right(target: Cluster, tmp_path: Path) -> None:
+def test_invalid_tokens_are_refused(target: Cluster, tmp_path: Path) -> None:
     token = target.cli("join-token", "-q", "worker").strip()
     manager = target.cli("join-token", "-q", "manager").strip()
     assert target.cli("join-token", "--rotate", "-q", "worker").strip() != token
@@ -128,7 +128,8 @@ def test_tokens_that_are_not_right(target: Cluster, tmp_path: Path) -> None:
 
 @dataclass
 class Between:
-    """Someone who took the manager's address: ends TLS with a certificate of their own, and passes on what is said."""
+    """A man in the middle at the manager's address. It terminates TLS with its own certificate, and relays the
+    requests."""
 
     port: int
     server: asyncio.Server
@@ -173,8 +174,9 @@ async def between(pair: pki.KeyPair, to: tuple[int, bytes], directory: Path) -> 
     return Between(server.sockets[0].getsockname()[1], server, heard, writers)
 
 
-async def test_someone_in_between_hears_no_token(target: Cluster, tmp_path: Path) -> None:
-    """The root is passed on and right, so that the digest fits; who has passed it on cannot show its certificate."""
+async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path) -> None:
+    """It relays the real root certificate, so the token's digest matches, but it cannot present a certificate from that
+    root."""
     token = (await asyncio.to_thread(target.cli, "join-token", "-q", "manager")).strip()
     root = target.config.cert("ca.pem")
     liar = pki.issue(pki.create_root(time.time()), pki.Subject("m", "manager", "c"), time.time())
@@ -196,7 +198,7 @@ async def test_someone_in_between_hears_no_token(target: Cluster, tmp_path: Path
 
 
 class Insider:
-    """A node with a certificate of the cluster, and nothing of the agent's manners."""
+    """A node that has a valid certificate of the cluster, but does not behave like the agent."""
 
     def __init__(self, target: Cluster, name: str) -> None:
         self.target = target
@@ -303,9 +305,9 @@ ROLES: dict[str, str] = {
     "CA.Renew": "nodes",
     "Dispatcher.DockerSocket": "trusted nodes",
 }
-"""Who may call what, written down once more: everybody, nodes, nodes that are trusted with it, managers, people (and
-managers for them), or people at the machine alone. Of the rest, Dispatcher's methods are for nodes and Control's for
-people."""
+"""A second, independent table of who may call each method: `everybody`, `nodes`, trusted nodes, managers, users (and
+managers on their behalf), or only users on the machine itself. Unlisted Dispatcher methods are for nodes, and unlisted
+Control methods are for users."""
 
 
 async def test_a_workers_certificate_opens_no_managers_method(target: Cluster) -> None:
@@ -323,7 +325,7 @@ async def test_a_workers_certificate_opens_no_managers_method(target: Cluster) -
 
 
 async def _called(tls: TLS | None, to: int | str, path: str, payload: bytes) -> grpc.StatusCode:
-    """What becomes of a call whose request is these bytes; the first answer of a stream counts."""
+    """Send these bytes as a call's request, and return its status. For a stream, the first response decides."""
     if tls is None:
         opened = grpc.aio.insecure_channel(str(to), options=OPTIONS)
     else:
@@ -332,7 +334,7 @@ async def _called(tls: TLS | None, to: int | str, path: str, payload: bytes) -> 
     async def one() -> AsyncIterator[bytes]:
         yield payload
 
-    call: Any = opened.stream_stream(path, None, None)  # bytes as they are
+    call: Any = opened.stream_stream(path, None, None)  # sends and receives raw bytes
     try:
         stream = call(one(), timeout=5.0, wait_for_ready=True)
         async for _ in stream:
@@ -344,7 +346,7 @@ async def _called(tls: TLS | None, to: int | str, path: str, payload: bytes) -> 
         await opened.close(None)
 
 
-async def test_a_heartbeat_that_is_replayed_keeps_nobody_alive(target: Cluster) -> None:
+async def test_a_replayed_heartbeat_keeps_no_node_alive(target: Cluster) -> None:
     async with insiders(target, "ghost") as (ghost,):
         stub = ghost.stub()
         first, old = await ghost.register(stub)
@@ -372,7 +374,7 @@ def _state(target: Cluster, id: str) -> NodeState:
 
 
 def frame(length: int, kind: int, flags: int, stream: int, body: bytes) -> bytes:
-    """One of HTTP/2's, whether its parts fit together or not."""
+    """Return an HTTP/2 frame, which may be deliberately inconsistent."""
     return length.to_bytes(3, "big") + bytes((kind, flags)) + stream.to_bytes(4, "big") + body
 
 
@@ -398,7 +400,7 @@ GARBAGE = st.one_of(
 
 
 def thrown(connection: socket.socket, data: bytes) -> None:
-    """Send it, and read what comes back for a moment, whatever becomes of it."""
+    """Send the data, and briefly read the response, ignoring any error."""
     with contextlib.suppress(OSError):
         connection.settimeout(0.05)
         connection.sendall(data)
@@ -430,7 +432,7 @@ _contexts: dict[str, ssl.SSLContext] = {}
 
 
 def _worker(target: Cluster) -> ssl.SSLContext:
-    """TLS with a certificate that the listeners take, so that what comes after the handshake is tried as well."""
+    """Return a TLS context with a valid worker certificate, so that the code after the handshake is tested too."""
     if target.name not in _contexts:
         config = target.config
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -442,13 +444,13 @@ def _worker(target: Cluster) -> ssl.SSLContext:
 
 
 ORDERS = ("RotateCA", "Leave")
-"""Methods whose empty message is a good one, and an order that the other tests would notice."""
+"""Methods for which an empty message is a valid request, with effects that would disturb the other tests."""
 
 
 @FUZZ
 @given(data=st.binary(max_size=3000), method=st.sampled_from([m for m in METHODS if m.name not in ORDERS]))
 def test_malformed_messages_to_every_method(target: Cluster, data: bytes, method: Method) -> None:
-    """As the roles that get furthest: the manager itself and root on its machine."""
+    """The calls use the roles with the most access: the manager itself, and root on its machine."""
     config, path = target.config, method.path
     own = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
     for tls, to in (
@@ -480,8 +482,8 @@ async def test_messages_that_are_too_large(target: Cluster) -> None:
 
 
 def test_a_slow_loris(target: Cluster) -> None:
-    """Hundreds of connections that say nothing, or begin a sentence, on every port: others are served meanwhile, and
-    strangers are shown the door."""
+    """Hundreds of idle or half-sent connections are opened on every port. Other clients are still served, and
+    unauthenticated connections are closed."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     ports = target.config.ports
@@ -576,7 +578,7 @@ def archive_of(layer: bytes) -> bytes:
     return file.getvalue()
 
 
-def test_layers_and_archives_stay_where_they_belong(target: Cluster, tmp_path: Path) -> None:
+def test_layers_and_archives_cannot_escape_their_directory(target: Cluster, tmp_path: Path) -> None:
     victim, escaped = Path("/var/tmp/pyswarm-victim"), Path("/var/tmp/pyswarm-escaped")
     victim.write_text("here")
     links = Path("/etc/hostname").stat().st_nlink
@@ -593,7 +595,7 @@ def test_layers_and_archives_stay_where_they_belong(target: Cluster, tmp_path: P
         print(*taken, sep="\n")
         assert sum("Loaded image" in words for words in taken) >= 2, (
             taken
-        )  # or these archives are not read at all
+        )  # otherwise these archives would not be read at all
         for bad in (b"", b"\0" * 10_240, b"x" * 5000, archive_of(b"no tar")[:-3000]):
             path.write_bytes(bad)
             assert target.run_cli("image", "load", "-i", str(path)).returncode == 1
@@ -603,7 +605,7 @@ def test_layers_and_archives_stay_where_they_belong(target: Cluster, tmp_path: P
     well(target)
 
 
-def test_names_are_no_paths(target: Cluster, tmp_path: Path) -> None:
+def test_names_cannot_be_used_as_paths(target: Cluster, tmp_path: Path) -> None:
     evil = "../../../../var/tmp/pyswarm-escaped"
     for command in (
         ("volume", "create", evil),

@@ -30,7 +30,7 @@ volumes:
 
 @pytest.fixture
 def swarm() -> Iterator[LabCluster]:
-    """m1 manages; w1 is a machine that has not joined."""
+    """m1 is the manager, and w1 is a machine that has not joined."""
     cluster = LabCluster("b", 1, 1)
     try:
         cluster.init()
@@ -40,8 +40,8 @@ def swarm() -> Iterator[LabCluster]:
 
 
 def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Path) -> None:
-    """It is encrypted, and the managers' keys are locked when it is taken. What was built in the cluster and what is in
-    its volumes goes along, by the file or restic."""
+    """The backup is encrypted, and is taken with autolock on. Images built in the cluster and the volumes' data are
+    restored too, from the file or with restic."""
     file, passphrase = tmp_path / "backup", tmp_path / "passphrase"
     passphrase.write_text("correct horse\n")
     wrong = tmp_path / "wrong"

@@ -1,4 +1,4 @@
-"""Bad input by the real command line: a clear error, exit code 1 (2 for usage), and nothing changed."""
+"""Bad input to the real command line gives a clear error and exit code 1 (2 for usage errors), and changes nothing."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def everything(cluster: Cluster) -> dict[str, list[str]]:
 
 
 def refuse(cluster: Cluster, *arguments: str, code: int = 1, input: str = "") -> str:
-    """Run a command that must fail and change nothing; its error text."""
+    """Run a command that must fail and change nothing, and return its error text."""
     before = everything(cluster)
     result = cluster.run_cli(*arguments, input=input)
     text = result.stderr
@@ -155,7 +155,7 @@ def test_a_wrong_request_changes_nothing(shared: Cluster, arguments: tuple[str, 
 
 
 def test_an_image_that_does_not_exist(shared: Cluster, tmp_path: Path) -> None:
-    """The task is rejected with the registry's reason, and the deploy says it when its time is over."""
+    """The task is rejected with the registry's error, and the deploy prints that error when it times out."""
     file = stack(tmp_path, "services:\n  a: {image: 'localhost:1/no/such:1'}\n")
     try:
         result = shared.run_cli("stack", "deploy", "--timeout", "15s", "-c", file, "bad")
@@ -202,7 +202,7 @@ def test_a_port_of_another_program(shared: Cluster, tmp_path: Path, program: int
 
 
 def elsewhere(cluster: Cluster, directory: Path) -> dict[str, str]:
-    """The environment of a node that is in no cluster."""
+    """The environment of a machine that is not in a cluster."""
     return {
         **cluster.environment,
         "PYSWARM_STATE_DIR": str(directory / "state"),
@@ -253,7 +253,7 @@ def test_no_root(shared: Cluster, tmp_path: Path) -> None:
     ("program", "package"), [("etcd", "etcd-server"), ("buildah", "buildah"), ("runc", "runc")]
 )
 def test_a_missing_program(shared: Cluster, tmp_path: Path, program: str, package: str) -> None:
-    """A PATH with everything but one program."""
+    """The PATH contains every required program except one."""
     binaries = tmp_path / "bin"
     binaries.mkdir()
     for name in initializing.PROGRAMS:
@@ -309,7 +309,8 @@ def with_two(cluster: Cluster) -> None:
 
 
 def test_a_damaged_node_file(own: Cluster) -> None:
-    """Nothing that runs is disturbed; every command that needs the file names it and the way out, and that works."""
+    """Running processes are unaffected. Every command that needs the file names it and suggests a fix, and that fix
+    works."""
     with_two(own)
     path = own.state / "node.json"
     path.write_text(path.read_text()[:40])
@@ -324,7 +325,7 @@ def test_a_damaged_node_file(own: Cluster) -> None:
 
 
 def test_damaged_records_of_the_agent(own: Cluster) -> None:
-    """The managers know better anyhow: afterwards just what is desired runs, and once."""
+    """The managers' state is authoritative: afterwards exactly the desired tasks run, each once."""
     with_two(own)
     config = own.config
     daemons.stop(config)
@@ -340,7 +341,7 @@ def test_damaged_records_of_the_agent(own: Cluster) -> None:
 
 
 def test_damaged_data_of_etcd(own: Cluster) -> None:
-    """Containers go on; commands say what is damaged and how to get out of it."""
+    """Containers keep running. Commands report what is damaged and how to recover."""
     with_two(own)
     config = own.config
     daemons.stop(config)

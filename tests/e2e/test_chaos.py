@@ -11,11 +11,12 @@ from tests.chaos.run import run
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone]
 
 SEED = 35
-"""Among others: the leader is demoted, killed and cut off, a machine loses power, another dies for good."""
+"""With this seed, among other faults, the leader is demoted, killed and partitioned, one machine loses power, and
+another is lost permanently."""
 
 
 @pytest.mark.timeout(600)
-def test_nothing_is_lost_or_left_in_a_storm(tmp_path: Path) -> None:
+def test_nothing_is_lost_or_left_behind_under_random_faults(tmp_path: Path) -> None:
     outcome = run(seed=SEED, duration=40.0, logs=tmp_path)
     print(outcome.story())
     if outcome.error is not None:

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture(scope="module")
 def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
-    """A cluster for all days: their images would be in the way of other tests."""
+    """A separate cluster for all client sessions, whose images would disturb other tests."""
     cluster = Cluster(tmp_path_factory.mktemp("days") / "cluster")
     cluster.init()
     yield Engine(f"unix://{cluster.config.docker_socket}", cluster.config.ports.join + 7)
@@ -24,7 +24,7 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
 
 
 @pytest.mark.parametrize("day", [day for day in DAYS if day not in LONG])
-def test_a_day_with(day: str, engine: Engine, tmp_path: Path) -> None:
+def test_a_client_session_matches_dockerd(day: str, engine: Engine, tmp_path: Path) -> None:
     found, wanted = play(day, engine, tmp_path / "day"), expected(day).read_text()
     assert found == wanted, "\n".join(
         difflib.unified_diff(wanted.splitlines(), found.splitlines(), "dockerd", "pyswarm", lineterm="")

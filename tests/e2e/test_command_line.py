@@ -60,7 +60,7 @@ def test_a_stack_from_deploy_to_rm(shared: Cluster, tmp_path: Path) -> None:
     assert shared.cli("stack", "ls", "-q") == ""
 
 
-def test_a_service_that_fails_says_why_with_its_last_lines(shared: Cluster) -> None:
+def test_a_failing_service_reports_the_cause_and_its_last_log_lines(shared: Cluster) -> None:
     made = shared.run_cli(
         *("service", "create", "--name", "bad", "--restart-condition", "none", "busybox"),
         *("sh", "-c", "echo the reason; exit 3"),
@@ -98,18 +98,19 @@ def test_a_terminal_in_a_task(shared: Cluster) -> None:
         shared.cli("service", "rm", "term")
 
 
-def test_containers_are_looked_at_left_alone_and_replaced(shared: Cluster) -> None:
+def test_containers_are_inspected_detached_from_and_replaced(shared: Cluster) -> None:
     create = ("service", "create", "-d", "--name", "again", "--label", "a=1", "busybox", "sh", "-c", LOOP)
     first = shared.cli(*create).strip()
     try:
         shared.wait_running("again", 1)
-        shared.cli("exec", "-d", "again", "sh", "-c", "head -c 5000 /dev/zero >/big; sleep 1000")  # at once
+        # these commands run immediately
+        shared.cli("exec", "-d", "again", "sh", "-c", "head -c 5000 /dev/zero >/big; sleep 1000")
         until(lambda: "5kB" in shared.cli("ps", "-s", "--filter", "name=again"), "its size is told")
         assert shared.run_cli("exec", "-d", "again", "nosuch").returncode == 127
         assert shared.cli("service", "ls", "-q", "--filter", "label=a=1", "--filter", "label=b") == ""
         assert shared.cli("inspect", "-f", "{{.Spec.Name}}", "again") == "again\n"
         shared.cli("service", "rm", "again")
-        second = shared.cli(*create).strip()  # though the first has not ended yet
+        second = shared.cli(*create).strip()  # although the first one has not stopped yet
         assert second and second != first
     finally:
         shared.cli("service", "rm", "again")
@@ -141,7 +142,7 @@ secrets: {bytes: {file: bytes}}
 """
 
 
-def test_a_build_gets_what_its_file_names_and_is_done_again_when_that_changes(shared, tmp_path):
+def test_a_build_gets_the_inputs_that_its_file_names_and_reruns_when_they_change(shared, tmp_path):
     for folder in ("app", "beside"):
         (tmp_path / folder).mkdir()
     (tmp_path / "compose.yml").write_text(BUILT)

@@ -63,7 +63,7 @@ def project(shared: Cluster, tmp_path: Path) -> Iterator[Path]:
 
 
 class Typist:
-    """A program on a terminal of its own."""
+    """A program that runs on its own pseudo-terminal."""
 
     def __init__(self, cluster: Cluster, place: Path, *arguments: str) -> None:
         self._master, slave = pty.openpty()
@@ -95,7 +95,7 @@ class Typist:
             self.text += data.decode(errors="replace")
 
     def text_after_reading(self) -> str:
-        """All that was printed until now."""
+        """Return all output so far."""
         while select.select([self._master], [], [], 0)[0]:
             self.text += os.read(self._master, 65536).decode(errors="replace")
         return self.text
@@ -104,7 +104,7 @@ class Typist:
         os.write(self._master, text.encode())
 
     def end(self, seconds: float = 30) -> int:
-        """The exit code, after reading everything."""
+        """Read all remaining output, and return the exit code."""
         end = time.monotonic() + seconds
         while self.process.poll() is None:
             assert time.monotonic() < end, f"it does not end:\n{self.text}"
@@ -124,7 +124,7 @@ class Typist:
 
 
 def _controlling() -> None:
-    """Makes the terminal that of the new session, so that Ctrl-C is a signal."""
+    """Make the terminal the new session's controlling terminal, so that Ctrl-C sends a signal."""
     import fcntl
     import termios
 
@@ -202,8 +202,8 @@ def test_a_project_from_up_to_down(shared: Cluster, project: Path) -> None:
     assert "shop_default" not in shared.cli("network", "ls")
 
 
-def test_volumes_without_a_name_outlive_their_container(shared: Cluster, project: Path) -> None:
-    """Those of the file and those of the image: a database without `volumes:` keeps what it has."""
+def test_anonymous_volumes_outlive_their_container(shared: Cluster, project: Path) -> None:
+    """This holds for volumes from the file and from the image, so a database without `volumes:` keeps its data."""
 
     def compose(*arguments: str) -> str:
         return shared.cli("compose", *arguments, cwd=project)

@@ -120,7 +120,8 @@ ELSEWHERE = {
     "tests/compose/corpus": "attach build container_name cpu_count develop expose extends label_file "
     "models profiles provider pull_policy use_api_socket volumes_from",
 }
-"""Fields of a service that a container does not show, or that need a machine of their own: where they are tested."""
+"""Service fields that are not visible inside a container or need a separate machine, each with the file that tests
+it."""
 DOCKERFILE = r"""
 RUN echo 'root:x:0:0::/root:/bin/sh' >/etc/passwd && echo 'app:x:1234:1235::/home/app:/bin/sh' >>/etc/passwd
 RUN printf 'appg:x:1235:\nextra:x:77:app\n' >/etc/group && mkdir /data && echo hi >/data/file
@@ -204,11 +205,12 @@ MODERN = {
     "memory.soft_limit_in_bytes": "memory.low",
     "cpu.cfs_quota_us": "cpu.max",
 }
-"""Names of version 2 for those of cgroups' version 1."""
+"""The cgroup v2 file name for each cgroup v1 file name."""
 
 
 def limits(stack: Cluster, service: str, wanted: dict[str, int]) -> dict[str, int]:
-    """What the kernel holds the service's container to, of `wanted`; those that version 2 counts otherwise are left."""
+    """Return the `wanted` cgroup limits of the service's container. Limits that cgroup v2 expresses in other units are
+    not compared."""
     (task,) = stack.running(f"f_{service}")
     groups = Path(f"/proc/{stack.containers()[task.id]}/cgroup").read_text().splitlines()
     found: dict[str, int] = {}
@@ -224,7 +226,7 @@ def limits(stack: Cluster, service: str, wanted: dict[str, int]) -> dict[str, in
     return found
 
 
-def test_limits_are_the_kernels(stack: Cluster) -> None:
+def test_limits_reach_the_kernel(stack: Cluster) -> None:
     of_all = {"pids.max": 50, "memory.limit_in_bytes": 64 << 20, "cpu.cfs_quota_us": 50_000}
     assert limits(stack, "all", of_all) == of_all
     of_more = {
@@ -249,7 +251,7 @@ def test_privileges(stack: Cluster) -> None:
     )
 
 
-def test_what_the_image_says_counts(stack: Cluster) -> None:
+def test_the_images_settings_take_effect(stack: Cluster) -> None:
     assert inside(stack, "image", "id; pwd; echo $FROM_IMAGE $HOME; cat /data/file") == (
         "uid=1234(app) gid=1235(appg) groups=77(extra),1235(appg)\n/work/dir\nyes /home/app\nhi"
     )
@@ -262,7 +264,7 @@ def test_what_the_image_says_counts(stack: Cluster) -> None:
 
 
 def test_a_container_shares_the_namespaces_of_another(stack: Cluster) -> None:
-    """As `docker run --pid container:x` does, to look into it: its processes, shared memory and host name."""
+    """As with `docker run --pid container:x`, it sees the other container's processes, shared memory and host name."""
     assert "sleep 4321" in stack.cli("exec", "f_guest.1", "ps")
     assert stack.cli("exec", "f_guest.1", "hostname").strip() == "donor"
     stack.cli("exec", "f_guest.1", "sh", "-c", "echo hi >/dev/shm/word")

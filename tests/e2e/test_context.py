@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
 def far(home: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """`pyswarm` as on a machine that is no node: nothing local but its contexts."""
+    """Run `pyswarm` as on a machine that is not a node, and has only its contexts."""
     environment = {
         **os.environ,
         "PYSWARM_CONFIG": str(home),
@@ -61,7 +61,7 @@ def test_a_foreign_certificate_is_refused(shared: Cluster, tmp_path: Path) -> No
 
 
 def context_of(cluster: Cluster, name: str, directory: Path) -> Path:
-    """The home of somebody who has a user's context as the current one."""
+    """Return a home directory whose current context belongs to the given user."""
     file, home = directory / f"{name}.pyswarmcontext", directory / name
     cluster.cli("context", "export", name, str(file), "--user", name)
     far(home, "context", "import", name, str(file))
@@ -98,8 +98,8 @@ def test_an_operator_deploys_a_stack_of_their_own(shared: Cluster, tmp_path: Pat
     shared.cli("user", "rm", "ann")
 
 
-def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_path: Path) -> None:
-    """On the command line of another machine, and on the page that the manager serves; until the user is removed."""
+def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, tmp_path: Path) -> None:
+    """This holds on another machine's command line and in the managers' web UI, until the user is removed."""
     shared.cli("user", "create", "eve", "--password-stdin", input="correct horse battery\n")
     home, file = context_of(shared, "eve", tmp_path), tmp_path / "eve.pyswarmcontext"
     assert far(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
@@ -107,7 +107,8 @@ def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_p
         refused = far(home, *command)
         assert refused.returncode == 1 and "this requires the" in refused.stderr, (command, refused)
 
-    port = shared.config.ports.join + 9  # the kernel gives it to nobody meanwhile
+    # outside the ephemeral range, so no other connection takes it meanwhile
+    port = shared.config.ports.join + 9
     shared.cli("swarm", "update", "--ui-addr", f"127.0.0.1:{port}")
     trust = ssl.create_default_context(cafile=str(shared.config.certs / "ca.pem"))
 

@@ -1,4 +1,4 @@
-"""`make demo` and `make demo-down`: the script that they run, in directories and on ports of the test's own."""
+"""`make demo` and `make demo-down`: runs their script with the test's own directories and ports."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def init_flags(cluster: Cluster) -> str:
 
 
 def kept_base(directory: Path) -> Path:
-    """A cache for the demo that has the root file system already, as a link: `down` deletes it."""
+    """Return a cache for the demo that already has the root file system. It is a link, because `down` deletes it."""
     cache = directory / "cache"
     (cache / "base").mkdir(parents=True)
     source = base_context() / "rootfs.tar"
@@ -42,7 +42,7 @@ def kept_base(directory: Path) -> Path:
 
 
 def own_part(cluster: Cluster, found: dict[str, tuple[list[str], list[str]]]) -> dict[str, list[str]]:
-    """What of a difference is this cluster's: others come and go meanwhile."""
+    """Return the part of a difference that belongs to this cluster. Other clusters start and stop meanwhile."""
     marks = (str(cluster.directory), cluster.name)
     rows = {what: [row for row in more if any(m in row for m in marks)] for what, (more, _) in found.items()}
     return {what: more for what, more in rows.items() if more}

@@ -60,7 +60,7 @@ def described(shared: Cluster) -> Iterator[Cluster]:
             file.parent.rmdir()
 
 
-def test_services_share_devices_or_have_them_for_themselves(described: Cluster, tmp_path: Path) -> None:
+def test_services_share_devices_or_get_them_exclusively(described: Cluster, tmp_path: Path) -> None:
     described.build("busybox", busybox_context(tmp_path))
     (tmp_path / "compose.yml").write_text(STACK)
     described.cli("stack", "deploy", "-q", "-c", str(tmp_path / "compose.yml"), "--timeout", "60s", "d")

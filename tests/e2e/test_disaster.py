@@ -22,14 +22,14 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 DISK = 256
-"""MiB: etcd reserves 64 for each of its logs."""
+"""The disk's size in MiB. etcd reserves 64 MiB for each of its log files."""
 OFF = {"w1": 120, "w2": -120}
-"""Seconds that the workers' clocks are wrong."""
+"""The error of each worker's clock, in seconds."""
 
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    """m1 manages, on a small disk; w1 and w2 are machines that have not joined, and whose clocks are wrong."""
+    """m1 is the manager, on a small disk. w1 and w2 have not joined yet, and their clocks are wrong."""
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("d", 1, 2)
     try:
@@ -49,7 +49,7 @@ def swarm() -> Iterator[LabCluster]:
 
 
 def write(swarm: LabCluster, name: str) -> str:
-    """Create a config of half a megabyte; why that failed, "" if it did not."""
+    """Create a config of half a megabyte. Returns the error, or "" on success."""
     file = swarm.directory / "half-megabyte"
     if not file.exists():
         file.write_bytes(random.Random(1).randbytes(500_000))
@@ -58,7 +58,7 @@ def write(swarm: LabCluster, name: str) -> str:
 
 
 def write_until_refused(swarm: LabCluster, prefix: str) -> set[str]:
-    """What was acknowledged before the first refusal."""
+    """Write until a write is refused, and return the acknowledged ones."""
     written: set[str] = set()
     deadline = time.monotonic() + 60
     for number in range(1000):
@@ -70,7 +70,7 @@ def write_until_refused(swarm: LabCluster, prefix: str) -> set[str]:
 
 
 def accepted(swarm: LabCluster, prefix: str) -> str:
-    """The name of the first write that is accepted again."""
+    """Retry until a write is accepted, and return its name."""
     names = (f"{prefix}-{number}" for number in itertools.count())
     return until(lambda: "" if write(swarm, name := next(names)) else name, "writes are accepted again")
 
@@ -98,7 +98,7 @@ def test_a_full_disk(swarm: LabCluster) -> None:
 def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     assert write(swarm, "before-error") == ""
     before = containers_of(swarm.first)
-    os.sync()  # images are not synced when they are built: what is lost of them can be built again
+    os.sync()  # images are not synced when they are built, because a lost image can be built again
     disks.break_down(swarm.first)
     written = write_until_refused(swarm, "error")
     advice = "check the kernel log (`dmesg`), repair the disk"

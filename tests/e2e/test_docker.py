@@ -18,7 +18,7 @@ from tests.e2e.conftest import Docker
 pytestmark = pytest.mark.e2e
 
 QUICK = ("--update-monitor", "10ms", "--rollback-monitor", "10ms", "--stop-grace-period", "1s")
-"""docker waits this long, five seconds else, for a service that runs to go on doing so."""
+"""Shortens the time for which Docker's client monitors a running service, which is five seconds by default."""
 
 
 @pytest.fixture

@@ -33,7 +33,7 @@ def test_a_command_in_a_container_of_its_own(command: Docker) -> None:
     command("rm", "bad")
 
 
-def test_who_leaves_attach_leaves_the_container_running(shared: Cluster, command: Docker) -> None:
+def test_leaving_attach_keeps_the_container_running(shared: Cluster, command: Docker) -> None:
     script = "(while echo .; do sleep 0.05; done) & read word || exit 3; exit 5"
     made = command("run", "-d", "-i", "--name", "held", "busybox", "sh", "-c", script)
     environment = {**os.environ, "DOCKER_HOST": f"unix://{shared.config.docker_socket}"}
@@ -95,7 +95,8 @@ configs: {{page: {{content: "version {version}"}}}}
 
 
 def test_docker_compose(shared: Cluster, command: Docker, tmp_path: Path) -> None:
-    """Its own plugin makes the containers, recreates those that changed, prints what they say, and removes all."""
+    """The real Compose plugin creates the containers, recreates those that changed, prints their logs, and removes
+    everything."""
     port, file = shared.config.ports.join + 9, tmp_path / "compose.yml"
     compose = ("compose", "--project-name", "plug", "--file", str(file))
     file.write_text(PROJECT.format(port=port, version=1))
@@ -109,7 +110,7 @@ def test_docker_compose(shared: Cluster, command: Docker, tmp_path: Path) -> Non
     assert command("network", "ls", "-q", "--filter", "name=plug") == ""
 
 
-def test_looking_into_a_container_and_pausing_it(shared: Cluster, command: Docker) -> None:
+def test_inspecting_a_container_and_pausing_it(shared: Cluster, command: Docker) -> None:
     script = "echo new > /new; rm /bin/wc; mkdir /www/in; exec sleep 999"
     command("run", "--detach", "--name", "looked", "busybox", "sh", "-c", script)
     until(lambda: "sleep" in command("top", "looked"), "the script is done")
@@ -187,7 +188,7 @@ def test_an_image_of_a_container(shared: Cluster, command: Docker) -> None:
 
 
 def test_the_files_of_a_container_that_does_not_run(command: Docker, tmp_path: Path) -> None:
-    """They are there from its creation to its removal, whatever ran in it meanwhile."""
+    """They exist from the container's creation until its removal, across all its runs."""
     (tmp_path / "in" / "empty").mkdir(parents=True)
     (tmp_path / "in" / "link").symlink_to("/etc/given")
     (tmp_path / "given").write_text("given\n")
@@ -217,7 +218,7 @@ def test_the_files_of_a_container_that_does_not_run(command: Docker, tmp_path: P
     command("rmi", "ofjob")
 
 
-def test_a_large_upload_comes_whole_or_is_refused_in_docker_s_words(
+def test_a_large_upload_arrives_whole_or_is_refused_in_dockers_wording(
     shared: Cluster, command: Docker, tmp_path: Path
 ) -> None:
     large = tmp_path / "large"
@@ -235,7 +236,7 @@ def test_a_large_upload_comes_whole_or_is_refused_in_docker_s_words(
     command("volume", "rm", "closed")
 
 
-def test_what_an_answered_call_did_is_seen_by_the_next(shared: Cluster) -> None:
+def test_a_completed_call_is_visible_to_the_next(shared: Cluster) -> None:
     engine = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}")
     container = engine.containers.run("busybox", SLEEPER, detach=True)
     container.pause()
@@ -251,7 +252,7 @@ def test_what_an_answered_call_did_is_seen_by_the_next(shared: Cluster) -> None:
     engine.close()
 
 
-def test_a_signal_of_one_s_own_to_stop_by(command: Docker) -> None:
+def test_a_custom_stop_signal(command: Docker) -> None:
     script = "trap 'echo asked; exit 5' INT; echo up; while :; do sleep 0.1; done"
     command("run", "--detach", "--name", "asked", "busybox", "sh", "-c", script)
     until(lambda: command("logs", "asked") == "up", "it listens")
@@ -296,7 +297,7 @@ def test_networks_and_limits_change_while_a_container_runs(shared: Cluster, comm
     command("network", "rm", "moved1", "moved2")
 
 
-def test_what_happens_is_told(shared: Cluster, command: Docker) -> None:
+def test_container_actions_produce_events(shared: Cluster, command: Docker) -> None:
     engine = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}")
     told = engine.events(decode=True, filters={"type": ["container", "volume"]})
     command("volume", "create", "told")
@@ -312,7 +313,7 @@ def test_what_happens_is_told(shared: Cluster, command: Docker) -> None:
     command("volume", "rm", "told")
 
 
-def test_what_cannot_be_started_is_said_and_gone(shared: Cluster, command: Docker) -> None:
+def test_a_container_that_cannot_start_is_reported_and_removed(shared: Cluster, command: Docker) -> None:
     port = shared.config.ports.join + 7
     command("run", "--detach", "--name", "first", "--publish", f"{port}:80", "busybox", "sleep", "999")
     command("run", "--rm", "--publish", f"{port}:80", "busybox", "true", code=125)

@@ -60,7 +60,7 @@ def test_push_and_pull(shared: Cluster, command: Docker, registry: LocalRegistry
     command("rmi", f"{repository}:1", f"{repository}:2")
 
 
-def test_a_registry_that_wants_a_login(
+def test_a_registry_that_requires_a_login(
     shared: Cluster, command: Docker, locked_registry: LocalRegistry, tmp_path: Path
 ) -> None:
     name = f"{locked_registry.address}/private"
@@ -100,10 +100,10 @@ def test_progress_for_a_library(library: Any, registry: LocalRegistry) -> None:
         library.images.pull("127.0.0.1:1/x", tag="2")
 
 
-def test_a_container_keeps_its_image_when_the_name_means_another(
+def test_a_container_keeps_its_image_when_the_tag_moves(
     shared: Cluster, command: Docker, tmp_path: Path
 ) -> None:
-    """By this tools that update containers find those that are to be made anew."""
+    """Tools that update containers use this to find those that must be recreated."""
     (tmp_path / "Dockerfile").write_text("FROM busybox\nLABEL of=image\nENV A=1\n")
     old = command("build", "--quiet", "--tag", "moving", str(tmp_path))
     command("run", "--detach", "--name", "staying", "moving")
@@ -116,8 +116,8 @@ def test_a_container_keeps_its_image_when_the_name_means_another(
     command("rmi", "--force", old, new)
 
 
-def test_a_build_on_a_network_of_one_s_own(shared: Cluster, command: Docker, tmp_path: Path) -> None:
-    """By the classic builder: buildx refuses such networks by itself."""
+def test_a_build_on_a_user_defined_network(shared: Cluster, command: Docker, tmp_path: Path) -> None:
+    """Uses the classic builder, because buildx itself rejects such networks."""
     (tmp_path / "Dockerfile").write_text("FROM busybox\nRUN wget -qO /got http://helper/\n")
     serving = "mkdir /w; echo from the helper > /w/index.html; exec httpd -f -h /w"
     command("network", "create", "building")
@@ -132,7 +132,7 @@ def test_a_build_on_a_network_of_one_s_own(shared: Cluster, command: Docker, tmp
 
 
 def test_builds_by_buildx(shared: Cluster, command: Docker, tmp_path: Path) -> None:
-    """The command that everybody types makes an image of the cluster, with the plugin that everybody has."""
+    """A plain `docker build` with the buildx plugin creates an image in the cluster."""
     plugins = tmp_path / "docker" / "cli-plugins"
     plugins.mkdir(parents=True)
     (plugins / "docker-buildx").symlink_to(oracle("docker-buildx"))

@@ -35,7 +35,7 @@ def api(shared: Cluster) -> Iterator[Any]:
 
 
 def test_a_reverse_proxy_finds_the_tasks(api: Any) -> None:
-    """As Traefik's provider for Swarm does: by virtual IP, and by task."""
+    """Sends the requests of Traefik's Swarm provider, which routes by virtual IP or by task."""
     assert api.version()["ApiVersion"] >= "1.29"
     (service,) = api.services()
     assert service["Spec"]["Labels"]["proxy.port"] == "80"
@@ -52,8 +52,8 @@ def test_a_reverse_proxy_finds_the_tasks(api: Any) -> None:
         assert api.inspect_node(task["NodeID"])["Status"]["Addr"]
 
 
-def test_a_web_interface_takes_stock(api: Any) -> None:
-    """As Portainer does for its dashboard, and for the page of a network."""
+def test_a_web_interface_lists_the_clusters_objects(api: Any) -> None:
+    """Sends the requests of Portainer's dashboard and of its network view."""
     info = api.info()
     assert (info["Swarm"]["ControlAvailable"], info["ContainersRunning"]) == (True, 3)
     assert info["Images"] == len(api.images(all=True))

@@ -1,7 +1,7 @@
 """Deploys each stack in examples/stacks, runs its check, and removes it without leaving anything behind.
 
-An example is a compose.yml whose published ports are `${NAME_PORT:-default}`, and a check.sh that sends requests to
-them, prints what came and fails when it is not what the example promises. A new directory is covered by being there.
+An example has a compose.yml whose published ports are `${NAME_PORT:-default}`, and a check.sh that sends requests to
+those ports, prints the responses, and fails if they are wrong. A new directory is tested automatically.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def base_context() -> Path:
 
 @pytest.fixture(scope="module")
 def stage(shared: Cluster) -> Iterator[Cluster]:
-    """The shared cluster, with the image that all examples stand on."""
+    """The shared cluster, with the base image of all examples."""
     shared.cli("image", "build", "--quiet", "--tag", "debian-base", str(base_context()))
     yield shared
 
@@ -53,7 +53,8 @@ def free_port() -> int:
 
 
 def names(cluster: Cluster) -> dict[str, list[str]]:
-    """What the cluster holds, by kind; volumes outlive their stack on purpose and are not among it."""
+    """Return the names of the cluster's objects by kind. Volumes are left out, because they outlive their stack on
+    purpose."""
     return {kind: sorted(cluster.cli(kind, "ls", "-q").split()) for kind in KINDS}
 
 
@@ -87,7 +88,7 @@ def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def check(cluster: Cluster, name: str) -> str:
-    """Run the example's check.sh; what it printed."""
+    """Run the example's check.sh, and return its output."""
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     result = subprocess.run(
         [STACKS / name / "check.sh"],
@@ -102,8 +103,8 @@ def check(cluster: Cluster, name: str) -> str:
 
 
 def left(cluster: Cluster, before: Machine) -> dict[str, list[str]]:
-    """What the machine shows now and did not before: the cluster's own processes and links alone. Mounts of images
-    that were used stay with the image, and other clusters' links come and go."""
+    """Return this cluster's processes and links that did not exist before. Image mounts are ignored because they stay
+    with the image, and so are other clusters' links."""
     found = Machine.look(str(cluster.directory)).difference(before)
     mine = {
         "processes": [p for p in found.get("processes", ([], []))[0] if "conmon" in p or "runc" in p],

@@ -1,4 +1,5 @@
-"""Domains in a lab of three nodes: the path from each proxy to each task, and no lost request while things change.
+"""Domains in a lab of three nodes: each proxy reaches each task, and no request is lost while services and nodes
+change.
 
 `make test-ingress` repeats the changes for ten minutes."""
 

@@ -22,13 +22,13 @@ PACKAGED = "/usr/lib/pyswarm"
 
 
 def run(*command: str | Path, **more: object) -> str:
-    """A command's output; its failure is the test's."""
+    """Run a command and return its output. If it fails, the test fails."""
     done = subprocess.run(command, capture_output=True, text=True, check=False, **more)  # type: ignore[call-overload]
     assert done.returncode == 0, f"{command}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
     return done.stdout
 
 
-def test_a_debian_package_installs_runs_and_goes(tmp_path: Path) -> None:
+def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
     package = Path(run(ROOT / "packaging" / "deb.sh", tmp_path / "deb").strip().splitlines()[-1])
     machine = SystemdMachine(tmp_path / "machine")
     try:
@@ -47,7 +47,7 @@ def test_a_debian_package_installs_runs_and_goes(tmp_path: Path) -> None:
         container = machine.run("pyswarm", "ps", "-q", "--no-trunc")
         told = machine.run(
             "pyswarm", "upgrade", "--force"
-        )  # to what is there, packed anew from dpkg's own lists
+        )  # an upgrade to the installed version, repacked from dpkg's file lists
         assert f"upgraded to {version('pyswarm')} in" in told
         assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "it runs on"
 
@@ -80,14 +80,14 @@ def test_later_distributions_build_images_with_netavark(tmp_path: Path, codename
     assert ("netavark" in listed.split()) == needed
 
 
-def test_a_wheel_built_from_a_git_repository_does_the_main_job(tmp_path: Path) -> None:
+def test_a_wheel_built_from_a_git_repository_runs_a_service(tmp_path: Path) -> None:
     run(sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", tmp_path, f"git+file://{ROOT}")
     run(sys.executable, "-m", "venv", "--without-pip", tmp_path / "env")
     python = tmp_path / "env" / "bin" / "python"
     run(
         sys.executable, "-m", "pip", "--python", python, "install", "-q", "--no-deps", *tmp_path.glob("*.whl")
     )
-    # Its dependencies are those of the tests, so that no index is asked.
+    # It uses the tests' own dependencies, so that no package index is needed.
     (site,) = (tmp_path / "env" / "lib").glob("python*/site-packages")
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
 

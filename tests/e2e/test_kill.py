@@ -36,7 +36,7 @@ def sleeper(name: str, replicas: int = REPLICAS) -> ServiceSpec:
 
 
 def kill(cluster: Cluster, part: str, chance: random.Random) -> None:
-    """kill -9 one process of the kind; a part that is just being restarted counts as killed."""
+    """Send SIGKILL to one process of the kind. A process that is just being restarted counts as killed."""
     if part == "conmon":
         pids = sorted(cluster.conmons().values())
     elif part == "container":
@@ -48,16 +48,16 @@ def kill(cluster: Cluster, part: str, chance: random.Random) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.kill(victim, signal.SIGKILL)
         if part == "supervisor":
-            # Manager and agent bring it back; where all three die at once only a person can.
+            # The manager or the agent restarts it. If all three die at once, only a user can.
             until(lambda: cluster.pid(part) not in (0, victim), "the supervisor is started again")
 
 
 def assert_exactly_desired(cluster: Cluster, service: str, replicas: int) -> None:
-    """One container for each slot and no other, and the API says the same."""
+    """Check that each slot has exactly one container, that there are no others, and that the API agrees."""
     until(lambda: _answers(cluster), "the API answers")
 
     def settled() -> bool:
-        # Asked together: what was killed a moment ago may still be believed to run, and is replaced then.
+        # Check both together: a container that was just killed may still be recorded as running, and is replaced later.
         wanted = [t for t in cluster.tasks(service) if t.desired_state <= TaskState.RUNNING]
         running = {t.id for t in wanted if t.status.state == TaskState.RUNNING}
         slots = {t.slot for t in wanted}

@@ -13,7 +13,7 @@ from tests import lane
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
-def test_a_machine_reaches_what_knows_no_way_back(tmp_path: Path) -> None:
+def test_a_machine_reaches_a_host_that_has_no_route_back(tmp_path: Path) -> None:
     assert os.geteuid() == 0, "the end-to-end tests need root"
     (name, subnet), (beyond, theirs) = lane.lab("i"), lane.lab("j")
     world = Lab.up(name=beyond, directory=tmp_path / "b", subnet=theirs, workers=0, join=False)

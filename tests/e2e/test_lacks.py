@@ -17,12 +17,12 @@ from tests.e2e.cluster import SLEEPER, Cluster, until
 
 pytestmark = pytest.mark.e2e
 LACK = 4.0
-"""Seconds, in which eight health checks are due."""
+"""The duration of the shortage in seconds, during which eight health checks are due."""
 
 
 @contextmanager
 def no_descriptors(cluster: Cluster) -> Iterator[None]:
-    """The agent may open no more files."""
+    """Prevent the agent from opening more files."""
     agent = cluster.pid("agent")
     former = resource.prlimit(agent, resource.RLIMIT_NOFILE)
     used = max(int(each.name) for each in Path(f"/proc/{agent}/fd").iterdir())
@@ -33,7 +33,7 @@ def no_descriptors(cluster: Cluster) -> Iterator[None]:
 
 @contextmanager
 def _group(controller: str, *pids: int) -> Iterator[Path]:
-    """A cgroup of its own for these processes and those that they start."""
+    """Move these processes, and any that they start, to a new cgroup."""
     groups = [Path("/sys/fs/cgroup") / controller, Path("/sys/fs/cgroup")]
     group = next(place for place in groups if place.is_dir()) / f"lack-{os.getpid()}"
     group.mkdir()
@@ -54,7 +54,7 @@ def _group(controller: str, *pids: int) -> Iterator[Path]:
 
 @contextmanager
 def no_processes(cluster: Cluster) -> Iterator[None]:
-    """The agent can start neither others nor threads."""
+    """Prevent the agent from starting processes or threads."""
     with _group("pids", cluster.pid("agent")) as group:
         (group / "pids.max").write_text((group / "pids.current").read_text())
         yield
@@ -63,7 +63,7 @@ def no_processes(cluster: Cluster) -> Iterator[None]:
 
 @contextmanager
 def no_memory(cluster: Cluster) -> Iterator[None]:
-    """The kernel ends the agent, and each that is started in its place."""
+    """Make the kernel kill the agent for lack of memory, and each agent that replaces it."""
     with _group("memory", cluster.pid("supervisor"), cluster.pid("agent")) as group:
         limit = next(
             group / name for name in ("memory.limit_in_bytes", "memory.max") if (group / name).exists()
@@ -75,7 +75,7 @@ def no_memory(cluster: Cluster) -> Iterator[None]:
 
 @contextmanager
 def no_writing(cluster: Cluster) -> Iterator[None]:
-    """The disk with the agent's state can only be read."""
+    """Make the disk with the agent's state read-only."""
     place = str(cluster.state / "agent")
     subprocess.run(["mount", "--bind", place, place], check=True)
     subprocess.run(["mount", "-o", "remount,bind,ro", place], check=True)
@@ -84,7 +84,7 @@ def no_writing(cluster: Cluster) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("lack", [no_descriptors, no_processes, no_memory, no_writing])
-def test_what_runs_goes_on(shared: Cluster, lack: Callable[[Cluster], Iterator[None]]) -> None:
+def test_containers_keep_running(shared: Cluster, lack: Callable[[Cluster], Iterator[None]]) -> None:
     check = ("--health-cmd", "true", "--health-interval", "500ms", "--health-retries", "2")
     shared.cli("service", "create", "-d", "--name", "starved", *check, "busybox", *SLEEPER)
     (task,) = shared.wait_running("starved", 1)

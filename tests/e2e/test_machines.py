@@ -1,4 +1,5 @@
-"""Several machines: joining, networks between nodes, images, nodes that die, are cut off, drained, leave."""
+"""Several machines: joining, networks between nodes, images, and nodes that die, are partitioned, are drained or
+leave."""
 
 from __future__ import annotations
 
@@ -21,14 +22,14 @@ from tests.e2e.cluster import SLEEPER, until
 from tests.e2e.lab_cluster import SERVE, WEB, LabCluster, containers_of, fetch, web_context
 
 HEARD_WITHIN = 5.0
-"""Seconds after the death of a node from which on no client is led there."""
+"""The seconds after a node's death within which clients must stop being routed to it."""
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    """m1 manages, w1 and w2 work, w3 is a machine that has not joined. Afterwards nothing is left."""
+    """m1 is the manager, w1 and w2 are workers, and w3 has not joined. Afterwards nothing is left."""
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("t", 1, 3)
     try:
@@ -47,7 +48,7 @@ def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
 
 @pytest.fixture(autouse=True)
 def tidy(swarm: LabCluster) -> Iterator[None]:
-    """Each test begins and ends with no services, all joined machines ready and active, nothing cut."""
+    """Each test begins and ends with no services and no partitions, and with all joined machines ready and active."""
     yield
     swarm.lab.heal()
     services = swarm.cli("service", "ls", "-q").split()
@@ -61,7 +62,7 @@ def tidy(swarm: LabCluster) -> Iterator[None]:
 
 
 def serve(swarm: LabCluster, name: str, *flags: str, count: int) -> None:
-    """Create a service whose tasks tell where they run, and wait for it."""
+    """Create a service whose tasks reply with their node's name, and wait until it runs."""
     swarm.cli(
         *("service", "create", "-d", "--name", name, "--env", "NODE={{.Node.Hostname}}"),
         *("--env", "SLOT={{.Task.Slot}}", "--stop-grace-period", "0.3s", *flags, WEB, *SERVE),
@@ -159,7 +160,7 @@ TWELVE_TIMES = "for n in 1 2 3 4 5 6 7 8 9 10 11 12; do wget -qO- http://two/cgi
 
 
 def _answering(swarm: LabCluster, caller: Task) -> set[str]:
-    """The nodes of the tasks that answer a task's calls of `two`."""
+    """Call the service `two` from a task, and return the nodes of the tasks that reply."""
     return {line.split()[0] for line in swarm.cli("exec", caller.id, "sh", "-c", TWELVE_TIMES).splitlines()}
 
 
@@ -172,7 +173,7 @@ def test_networks_span_nodes(swarm: LabCluster) -> None:
         serve(swarm, "apart", "--network", "back", "--mode", "global", count=3)
         addresses = {a for t in swarm.running("two") for n in t.networks for a in n.addresses}
         for caller in swarm.running("one"):
-            # By chance: one of three is left out in twelve calls every fortieth time.
+            # Balancing is random: in one run out of forty, twelve calls miss one of three tasks.
             until(
                 lambda caller=caller: _answering(swarm, caller) == {"m1", "w1", "w2"},
                 "the VIP spreads over the nodes",
@@ -206,7 +207,7 @@ def test_a_published_port_answers_on_every_node(swarm: LabCluster) -> None:
 
 
 def _from_two_nodes(address: str) -> list[str]:
-    """Ten answers from there, if they come from two nodes."""
+    """Return ten responses from the address, if they come from two different nodes."""
     answers = [answer for _ in range(10) if (answer := fetch(address))]
     return answers if len({answer.split()[0] for answer in answers}) == 2 else []
 
@@ -237,7 +238,7 @@ def test_a_stack_that_is_built_runs_on_every_node(swarm: LabCluster, tmp_path: P
     swarm.cli("stack", "rm", "here")
 
 
-def test_an_image_that_nobody_has_says_so(swarm: LabCluster) -> None:
+def test_an_image_that_no_node_has_is_reported(swarm: LabCluster) -> None:
     image = f"localhost:1/none@sha256:{'0' * 64}"
     swarm.cli("service", "create", "-d", "--name", "none", "--restart-condition", "none", image, "x")
 
@@ -251,7 +252,7 @@ def test_an_image_that_nobody_has_says_so(swarm: LabCluster) -> None:
 
 
 def _callers(swarm: LabCluster) -> dict[str, Caller]:
-    """Of `web`, by all the ways that there are to it."""
+    """Start clients that call `web` by each of its names and addresses."""
     first = swarm.lab.machine("m1")
     inside = Path(f"/proc/{containers_of(first)[swarm.on('web', 'm1')[0].id]}/ns/net")
     outside = Path("/proc/self/ns/net")
@@ -261,8 +262,8 @@ def _callers(swarm: LabCluster) -> dict[str, Caller]:
 
 
 def _heard_in_time(callers: Mapping[str, Caller], since: float) -> None:
-    """No client was led to a machine that had been away for longer than it may take to hear of it, and none waits for
-    an answer from there."""
+    """Check that no client was routed to a dead machine after the detection time, and that none is still waiting for
+    it."""
     assert {way: caller.silent() for way, caller in callers.items()} == dict.fromkeys(callers, 0)
     for way, caller in callers.items():
         calls = caller.stop()
@@ -270,7 +271,7 @@ def _heard_in_time(callers: Mapping[str, Caller], since: float) -> None:
         assert [failure for failure in calls.failures if failure.begun > since + HEARD_WITHIN] == [], way
 
 
-def test_a_dead_machines_tasks_run_elsewhere_and_clients_hear_of_it(swarm: LabCluster) -> None:
+def test_a_dead_machines_tasks_run_elsewhere_and_its_clients_are_reset(swarm: LabCluster) -> None:
     serve(swarm, "web", "--replicas", "6", "--publish", "18095:80", count=6)
     worker = swarm.lab.machine("w1")
     lost = {task.id for task in swarm.on("web", "w1")}
@@ -296,7 +297,7 @@ def test_a_dead_machines_tasks_run_elsewhere_and_clients_hear_of_it(swarm: LabCl
     assert containers_of(worker).keys() <= {t.id for t in after}
 
 
-def test_a_machine_that_was_cut_off_gives_up_what_moved(swarm: LabCluster) -> None:
+def test_a_machine_that_was_partitioned_stops_the_tasks_that_moved(swarm: LabCluster) -> None:
     serve(swarm, "web", "--replicas", "6", "--publish", "18095:80", count=6)
     first, worker = swarm.lab.machine("m1"), swarm.lab.machine("w1")
     before = containers_of(worker)
@@ -316,8 +317,8 @@ def test_a_machine_that_was_cut_off_gives_up_what_moved(swarm: LabCluster) -> No
     _heard_in_time(callers, cut)
 
 
-def test_a_machine_that_slept_gives_up_what_moved(swarm: LabCluster) -> None:
-    """All that it has stands still for so long that the managers gave it up, and then goes on."""
+def test_a_machine_that_was_paused_stops_the_tasks_that_moved(swarm: LabCluster) -> None:
+    """All its processes are paused until the managers mark it down, and are then resumed."""
     serve(swarm, "web", "--replicas", "6", count=6)
     worker = swarm.lab.machine("w1")
     before = containers_of(worker)
@@ -340,8 +341,8 @@ def test_a_machine_that_slept_gives_up_what_moved(swarm: LabCluster) -> None:
 
 
 def test_a_workers_address_may_change(swarm: LabCluster) -> None:
-    """As with DHCP: what runs there is reached by the new one, and from other machines again. The managers may have
-    given the machine up in between, and started the task anew."""
+    """As with DHCP. The machine's tasks are reachable at the new address, also from other machines. The managers may
+    have marked it down meanwhile and replaced the task."""
     at = ("--constraint", "node.hostname==w1", "--publish", "18095:80")
     serve(swarm, "web", *at, count=1)
     worker = swarm.lab.machine("w1")
@@ -361,7 +362,7 @@ def _call_there(machine: Machine, *command: str) -> None:
 
 
 def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster, tmp_path: Path) -> None:
-    """New versions and removals go on without it; when it is back, it stops what it still has."""
+    """Updates and removals continue without it. When it returns, it stops its leftover containers."""
 
     def stack(version: int) -> str:
         service = {
@@ -394,7 +395,7 @@ def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster,
     swarm.cli("stack", "rm", "cut")
 
 
-def test_containers_outlive_the_manager_and_what_happened_is_told(swarm: LabCluster) -> None:
+def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm: LabCluster) -> None:
     serve(swarm, "web", "--replicas", "4", "--constraint", "node.role==worker", count=4)
     first, worker = swarm.lab.machine("m1"), swarm.lab.machine("w1")
     here = containers_of(worker)
@@ -445,12 +446,12 @@ CLIENT = (
     "n=0; f=0; while :; do n=$((n+1)); timeout 5 wget -qO- http://web/cgi-bin/who >/dev/null || f=$((f+1)); "
     "echo $n requests, $f failed; done"
 )
-"""Calls a service by its name, one request after the other, and says how many failed so far. (The -T of Debian's
-static wget breaks it.)"""
+"""A client that calls a service by name, one request at a time, and prints the number of failures so far. It avoids
+`wget -T`, which is broken in Debian's static busybox."""
 
 
 def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
-    """Thirty tasks, all on one node, of a service whose tasks may overlap."""
+    """The service has thirty tasks, all on one node, and allows old and new tasks to overlap."""
     swarm.cli("network", "create", "-d", "overlay", "front")
     try:
         on_w1 = ("--constraint", "node.hostname==w1", "--update-order", "start-first")
@@ -478,7 +479,7 @@ def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
 
 
 def _requests(swarm: LabCluster) -> tuple[int, int]:
-    """How many the client has made, and how many of them failed."""
+    """Return the number of the client's requests, and how many of them failed."""
     told = swarm.cli("service", "logs", "--tail", "1", "--raw", "client", ok=False).split()
     return (int(told[0]), int(told[2])) if len(told) == 4 else (0, 0)
 
@@ -553,7 +554,8 @@ services:
 
 
 def _asked_inside(swarm: LabCluster, name: str) -> str:
-    """Whose manager answers at Docker's socket in the agent's container on a machine; "" when nobody does."""
+    """Return the manager that answers on the Docker socket in the agent's container on a machine, or "" if none
+    does."""
     containers = containers_of(swarm.lab.machine(name))
     pid = next((containers[task.id] for task in swarm.on("sock_agent", name) if task.id in containers), 0)
     with socket.socket(socket.AF_UNIX) as talking:

@@ -32,7 +32,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 T = TypeVar("T")
 KNOWN = "from-the-start"
-"""A config that every manager has to know of."""
+"""A config that every manager must have."""
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +51,7 @@ def swarm() -> Iterator[LabCluster]:
 
 
 def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float = 10.0) -> T:
-    """Ask one machine's manager."""
+    """Send a request to one machine's manager."""
 
     async def go() -> T:
         async with Client.local(machine.run / "pyswarm.sock", timeout) as client:
@@ -61,7 +61,7 @@ def ask(machine: Machine, work: Callable[[Client], Awaitable[T]], timeout: float
 
 
 def write(machine: Machine, name: str, timeout: float = 10.0) -> None:
-    """A write that is acknowledged when this returns."""
+    """Make a write, and return once it is acknowledged."""
 
     async def go(client: Client) -> None:
         await asyncio.wait_for(client.create(ConfigSpec(name=name, data=b"x")), timeout)
@@ -74,13 +74,13 @@ def configs(machine: Machine) -> set[str]:
 
 
 def standing(machine: Machine) -> dict[str, str]:
-    """Name -> `Leader`, `Reachable`, `Unreachable` or "", as this machine's manager tells it."""
+    """Map each node's name to `Leader`, `Reachable`, `Unreachable` or "", as this machine's manager reports it."""
     rows = machine.pyswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}").splitlines()
     return {name: status for name, _, status in (row.partition(" ") for row in rows)}
 
 
 def leader(swarm: LabCluster) -> Machine:
-    """The machine that leads, as any machine that answers tells."""
+    """Return the leader's machine, as reported by any machine that answers."""
 
     def found() -> Machine | None:
         for machine in swarm.lab.machines:
@@ -94,18 +94,18 @@ def leader(swarm: LabCluster) -> Machine:
 
 
 def others(swarm: LabCluster, *but: Machine) -> list[Machine]:
-    """The managers besides these."""
+    """Return all managers except these."""
     return [m for m in swarm.lab.machines[:3] if m not in but and "manager" in m.daemons()]
 
 
 def healthy(swarm: LabCluster, *names: str) -> None:
-    """Wait until exactly these are managers, one leads, and all can be reached."""
+    """Wait until exactly these nodes are managers, one of them leads, and all are reachable."""
 
     def settled() -> bool:
         try:
             told = standing(others(swarm)[0])
         except PyswarmError:
-            return False  # one that is to be none is just ending
+            return False  # a demoted manager is still shutting down
         managers = {name: status for name, status in told.items() if status}
         return set(managers) == set(names) and sorted(managers.values()) == ["Leader"] + ["Reachable"] * (
             len(names) - 1
@@ -133,7 +133,7 @@ def test_any_manager_answers(swarm: LabCluster, tmp_path: Path) -> None:
         write(machine, f"by-{machine.name}")
     for machine in swarm.lab.machines[:3]:
         assert configs(machine) >= {"by-m1", "by-m2", "by-m3"}
-    # A user is held to the role whichever manager hands the call on.
+    # A user's role is enforced whichever manager forwards the call.
     m2, m3, far = (swarm.lab.machine(name) for name in ("m2", "m3", "w1"))
     m2.pyswarm("user", "create", "eve")
     m2.pyswarm("context", "export", "eve", f"{tmp_path}/eve", "--user", "eve")
@@ -156,8 +156,8 @@ def give_address(machine: Machine, old: str, new: str) -> None:
         assert machine.exec("ip", "addr", *change, "dev", "eth0").returncode == 0
 
 
-def test_an_only_managers_address_may_change() -> None:
-    """Machines join at the new one."""
+def test_a_sole_managers_address_may_change() -> None:
+    """Machines can join at the new address."""
     alone = LabCluster("c", 1, 1)
     try:
         alone.init()
@@ -176,7 +176,8 @@ def test_an_only_managers_address_may_change() -> None:
 
 
 def test_a_managers_address_may_change(swarm: LabCluster) -> None:
-    """As with DHCP: all find it at the new one, also the others' etcds, when the quorum hangs on it."""
+    """As with DHCP. All nodes find it at the new address, including the other etcd members when the quorum depends on
+    it."""
     healthy(swarm, "m1", "m2", "m3")
     first, second, moved, worker = swarm.lab.machines
     other, written = beside(moved), itertools.count()
@@ -199,7 +200,7 @@ def test_a_managers_address_may_change(swarm: LabCluster) -> None:
         healthy(swarm, "m1", "m2", "m3")
 
 
-def test_the_leading_managers_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
+def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
     swarm.build("busybox", busybox_context(tmp_path))
     swarm.cli(
         "service", "create", "-d", "--name", "work", "--constraint", "node.hostname==m1", "busybox", *SLEEPER
@@ -223,7 +224,7 @@ def test_the_leading_managers_machine_dies(swarm: LabCluster, tmp_path: Path) ->
 
 
 def _written(machine: Machine, name: str) -> str:
-    """The name, if a write of it was acknowledged soon."""
+    """Try a write, and return its name if it is acknowledged quickly."""
     with contextlib.suppress(PyswarmError, TimeoutError):
         write(machine, name, timeout=1.0)
         return name
@@ -235,7 +236,7 @@ def _state(machine: Machine, name: str) -> NodeState:
     return next(n.status.state for n in nodes if n.description.hostname == name)
 
 
-def test_a_leader_that_sleeps_past_its_lease_writes_nothing_and_tells_nothing_old(swarm: LabCluster) -> None:
+def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads(swarm: LabCluster) -> None:
     asleep = leader(swarm)
     witness = others(swarm, asleep)[0]
     pid = supervisor.holder(asleep.run / "manager.lock")
@@ -250,7 +251,7 @@ def test_a_leader_that_sleeps_past_its_lease_writes_nothing_and_tells_nothing_ol
             outcome.append(error)
 
     def early() -> None:
-        """Asked while it sleeps, answered when it wakes."""
+        """Send a read while the leader is paused. It is answered after the leader resumes."""
         try:
             read.append({c.spec.name for c in ask(asleep, lambda client: client.configs(), timeout=60.0)})
         except BaseException as error:
@@ -268,12 +269,12 @@ def test_a_leader_that_sleeps_past_its_lease_writes_nothing_and_tells_nothing_ol
     writer.join(60)
     reader.join(60)
     assert outcome, "the late write was answered"
-    # Its client may have given up meanwhile; what is answered is not what the sleeper remembers.
+    # The client may have timed out meanwhile. Any response must not come from the paused leader's old state.
     assert isinstance(read[0], Unavailable) or (isinstance(read[0], set) and "meanwhile" in read[0]), read
     for machine in others(swarm):
         seen = until(lambda machine=machine: configs(machine), "the managers answer")
         assert "meanwhile" in seen
-        # It was refused, or the sleeper handed it to the leader that there is: never half of each.
+        # The write was either refused, or forwarded to the current leader. It is never partly applied.
         assert ("late" in seen) == (outcome[0] is None), outcome
     assert leader(swarm) != asleep
     healthy(swarm, "m1", "m2", "m3")
@@ -330,7 +331,7 @@ def test_the_leader_itself_is_demoted(swarm: LabCluster) -> None:
 
 
 def test_a_worker_finds_a_leader_that_it_has_never_heard_of(swarm: LabCluster) -> None:
-    """As when that one has become a manager while the worker was away."""
+    """This happens if the leader became a manager while the worker was offline."""
     healthy(swarm, "m1", "m2", "m3")
     first, worker = leader(swarm), swarm.lab.machine("w1")
     worker.kill()
@@ -371,7 +372,7 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     assert KNOWN in configs(machine)
 
 
-def test_a_dead_manager_that_was_removed_is_told_so_and_joins_anew(swarm: LabCluster) -> None:
+def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabCluster) -> None:
     first = leader(swarm)
     machine = others(swarm, first)[0]
     machine.kill()
@@ -389,9 +390,9 @@ def test_a_dead_manager_that_was_removed_is_told_so_and_joins_anew(swarm: LabClu
     healthy(swarm, "m1", "m2", "m3")
 
 
-def test_roles_may_change_faster_than_anybody_follows(swarm: LabCluster) -> None:
-    """Demoted and promoted again and again: wherever each step stands when the next one comes, and whoever dies
-    meanwhile, in the end it is what was said last."""
+def test_roles_may_change_faster_than_the_managers_can_apply_them(swarm: LabCluster) -> None:
+    """A node is demoted and promoted repeatedly. Whatever state each change is in when the next arrives, and whichever
+    manager dies meanwhile, the last requested role wins."""
     healthy(swarm, "m1", "m2", "m3")
     first = leader(swarm)
     machine, witness = others(swarm, first)
@@ -415,8 +416,9 @@ def test_roles_may_change_faster_than_anybody_follows(swarm: LabCluster) -> None
     assert KNOWN in configs(witness)
 
 
-def test_the_survivor_of_a_lost_quorum_starts_anew(swarm: LabCluster) -> None:
-    """`init --force-new-cluster`. The others come back, find that they are members no more, and join anew."""
+def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -> None:
+    """Uses `init --force-new-cluster`. The other managers return, find that they are no longer members, and join
+    again."""
     survivor, *lost = swarm.lab.machines[:3]
     write(survivor, "before-the-loss")
     for machine in lost:
@@ -451,7 +453,7 @@ def test_a_step_that_would_lose_the_quorum_is_refused(swarm: LabCluster) -> None
     ):
         assert "would have no quorum" in refusal
         assert third.name in refusal, "the reason is named"
-    # The dead one may go, and then the second; the last may not.
+    # The dead manager may be removed, and then the second, but not the last.
     first.pyswarm("node", "demote", third.name)
     healthy(swarm, *sorted((first.name, second.name)))
     until(lambda: _state(first, third.name) == NodeState.DOWN, "its node is down")

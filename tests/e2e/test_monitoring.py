@@ -18,17 +18,17 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 MONITORING = Path(__file__).parents[2] / "examples" / "monitoring"
 Samples = Mapping[str, float]
-"""Series, as PromQL names it -> value."""
+"""Maps each series, in PromQL notation, to its value."""
 
 
 def scraped(cluster: Cluster) -> str:
-    """What a manager answers to Prometheus."""
+    """Return a manager's response to a Prometheus scrape."""
     command = ["curl", "-sf", "--unix-socket", str(cluster.run / "docker.sock"), "http://localhost/metrics"]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
 def measured(cluster: Cluster) -> Samples:
-    """The same as series, with what Prometheus adds."""
+    """Return the scraped metrics as series, with the labels and series that Prometheus adds."""
     found = {'up{job="pyswarm"}': 1.0}
     for family in text_string_to_metric_families(scraped(cluster)):
         for sample in family.samples:
@@ -38,7 +38,8 @@ def measured(cluster: Cluster) -> Samples:
 
 
 def firing(samples: Samples, directory: Path) -> set[str]:
-    """The alerts that fire when this has been so for ten minutes: told by promtool, which expects none."""
+    """Return the alerts that fire if these samples persist for ten minutes. promtool lists them, because it is told to
+    expect none."""
     assert shutil.which("promtool"), "promtool is not installed: apt-get install prometheus"
     test = {
         "rule_files": [str(MONITORING / "alerts.yml")],
@@ -96,7 +97,7 @@ def _one(samples: Samples, name: str, mark: str) -> str:
     return found
 
 
-def test_the_dashboard_asks_for_what_is_measured(shared: Cluster) -> None:
+def test_the_dashboard_queries_only_existing_metrics(shared: Cluster) -> None:
     board = json.loads((MONITORING / "grafana.json").read_text())
     asked = " ".join(target["expr"] for panel in board["panels"] for target in panel["targets"])
     names = set(re.findall(r"\b(?:pyswarm|swarm|container|engine)_\w+(?=[{\[) ])", asked))

@@ -1,7 +1,7 @@
-"""What the managers decide, on real containers: updates, rollbacks, dependencies, jobs, crash loops, drains.
+"""The managers' decisions on real containers: updates, rollbacks, dependencies, jobs, crash loops and drains.
 
-The decisions themselves are proven in `tests/sim` and `tests/golden`; here a handful of them goes the whole way,
-by the command line and Compose files, as people do it.
+`tests/sim` and `tests/golden` test the decisions themselves. Here a few of them run end to end, through the command
+line and Compose files, as users run them.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ BROKEN = 'sh -c "echo cannot start >&2; exit 3"'
 
 @pytest.fixture
 def cluster(shared: Cluster) -> Iterator[Cluster]:
-    """The shared cluster; stacks and services that the test made are gone afterwards."""
+    """The shared cluster. The stacks and services that the test created are removed afterwards."""
     yield shared
     for stack in _stacks(shared):
         shared.run_cli("stack", "rm", stack)
@@ -97,7 +97,7 @@ def test_a_failing_update_rolls_itself_back(cluster: Cluster, change: tuple[str,
     assert "rollback completed" in shown
 
 
-def test_a_failing_update_pauses_and_the_next_one_goes_on(cluster: Cluster) -> None:
+def test_a_failing_update_pauses_and_the_next_one_continues(cluster: Cluster) -> None:
     create(cluster, "web", "--replicas", "2", "--update-delay", "2s")
     result = cluster.run_cli("service", "update", "--args", BROKEN, "web")
     assert result.returncode == 1
@@ -112,7 +112,7 @@ def test_a_failing_update_pauses_and_the_next_one_goes_on(cluster: Cluster) -> N
     assert update_state(cluster, "web") == "completed"
 
 
-def test_a_service_is_rolled_back_by_hand(cluster: Cluster) -> None:
+def test_a_service_is_rolled_back_manually(cluster: Cluster) -> None:
     create(cluster, "web", "--replicas", "2", "--env", "VERSION=1")
     cluster.cli("service", "update", "--env-add", "VERSION=2", "web")
     assert {task.spec.container.env for task in cluster.wait_running("web", 2)} == {("VERSION=2",)}
@@ -155,7 +155,7 @@ def test_scaling_during_an_update(cluster: Cluster) -> None:
 
 
 class Visitor(threading.Thread):
-    """Asks for a page again and again, each time over a new connection."""
+    """Requests a page repeatedly, each time over a new connection."""
 
     def __init__(self, port: int) -> None:
         super().__init__(daemon=True)
@@ -185,7 +185,7 @@ class Visitor(threading.Thread):
 
 
 SERVER = 'echo $VERSION > /www/index.html; trap "sleep 1; exit 0" TERM; httpd -f -p 80 -h /www & wait'
-"""A web server that, told to stop, answers for a second more."""
+"""A web server that keeps answering for one second after its stop signal."""
 
 
 def test_a_start_first_update_fails_no_request(cluster: Cluster) -> None:
@@ -323,7 +323,7 @@ services:
 """
 
 
-def test_a_cron_job_runs_by_the_clock(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_cron_job_runs_on_schedule(cluster: Cluster, tmp_path: Path) -> None:
     deploy(cluster, tmp_path, "clock", CRON, "--detach")
     until(lambda: _iteration(cluster) >= 3, "the job has run three times")
     until(lambda: len(_iterations(cluster)) <= 3, "the oldest run is forgotten")
@@ -348,7 +348,7 @@ def _iterations(cluster: Cluster) -> set[int]:
 # ---------------------------------------------------------------------------------------- crashes
 
 
-def test_a_crash_loop_backs_off_and_says_so(cluster: Cluster) -> None:
+def test_a_crash_loop_backs_off_and_reports_it(cluster: Cluster) -> None:
     create(
         cluster,
         "crash",

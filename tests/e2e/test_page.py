@@ -29,7 +29,7 @@ COMPOSE = """services:
 """
 
 
-def test_a_stack_is_deployed_read_entered_and_followed(shared, tmp_path):
+def test_deploy_logs_shell_and_events_work_in_the_browser(shared, tmp_path):
     expect.set_options(timeout=PATIENCE)
     with looking(shared.environment, tmp_path) as page:
         expect(page.get_by_role("link", name="Deploy")).to_be_visible()
@@ -41,19 +41,20 @@ def test_a_stack_is_deployed_read_entered_and_followed(shared, tmp_path):
 
 
 def visit(page: Page, path: str) -> None:
-    """Go there as by a link that somebody sent."""
+    """Open the view by its URL, as from a shared link."""
     page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + path)
 
 
 def check(page: Page) -> None:
-    """What is to be seen now is there for screen readers, too."""
+    """Check that the current view has no accessibility violations."""
     found = Axe().run(page).response["violations"]
     wrong = [(each["id"], node["html"]) for each in found for node in each["nodes"]]
     assert not wrong, wrong
 
 
 def deploy(page: Page, cluster: Cluster) -> None:
-    """A mistake is told at its line, the plan before anything happens, and how far it is until it runs."""
+    """Deploy: an error is shown at its line, the plan is shown before any change, and progress is shown until the stack
+    runs."""
     visit(page, "/deploy")
     text = COMPOSE.format(command=json.dumps(TALK.replace("$", "$$")))
     page.get_by_label("compose.yml").fill(text)
@@ -70,7 +71,7 @@ def deploy(page: Page, cluster: Cluster) -> None:
 
 
 def logs(page: Page, cluster: Cluster) -> None:
-    """Live, searched, back to the first line; what lines hold stays text."""
+    """Logs: follow, search and go back to the first line. Markup in a line stays plain text."""
     visit(page, "/logs?of=talks")
     lines = page.get_by_role("listbox", name="Lines")
     expect(lines.get_by_role("option").last).to_contain_text("tick")
@@ -88,7 +89,7 @@ def logs(page: Page, cluster: Cluster) -> None:
 
 
 def shell(page: Page, cluster: Cluster) -> None:
-    """Keys and output, and a size that follows the window."""
+    """Shell: input, output, and a terminal size that follows the window."""
     task = cluster.cli("service", "ps", "-q", "--no-trunc", "talks_talk").strip()
     visit(page, f"/shell/{task}")
     screen = page.frame_locator("iframe").locator(".xterm-rows")
@@ -110,7 +111,7 @@ def shell(page: Page, cluster: Cluster) -> None:
 
 
 def events(page: Page, cluster: Cluster) -> None:
-    """What has happened is there, and what happens comes."""
+    """Events: past events are listed, and new ones appear live."""
     visit(page, "/events?of=talks")
     expect(page.get_by_text("was created: busybox:latest")).to_be_visible()
     check(page)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.e2e
 
 
 @pytest.mark.parametrize("kind", engines.KINDS)
-def test_a_container_is_as_tight_as_dockers(shared: Cluster, kind: str) -> None:
+def test_a_container_is_as_confined_as_dockers(shared: Cluster, kind: str) -> None:
     there = json.loads(RECORDED.read_text())[kind]
     here = engines.facts(f"unix://{shared.config.docker_socket}", **engines.KINDS[kind])
     assert [each for each in differences(portable(here), portable(there)) if not each.reason] == []

@@ -1,4 +1,4 @@
-"""A machine that goes down without warning: at its next start the desired state comes back, nothing is left over."""
+"""After a power failure, the next start restores the desired state and leaves nothing over."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ COUNT = "echo started >> /data/starts; trap 'exit 0' TERM; while :; do sleep 100
 
 
 def crash(cluster: Cluster) -> None:
-    """What a power cut does: every process gone, every mount and link with it, tmpfs empty."""
+    """Simulate a power failure: kill every process, remove every mount and link, and empty the tmpfs."""
     containers = cluster.containers().values()
     for _ in range(3):
         for pid in [*processes(str(cluster.directory)), *containers]:
@@ -47,7 +47,7 @@ def crash(cluster: Cluster) -> None:
         subprocess.run(["umount", "-l", mount], check=True)
     shutil.rmtree(cluster.run)
     for link in Path("/sys/class/net").glob(f"{cluster.options.link_prefix}*"):
-        # The kernel may be faster: a veth goes with the namespace of its other end.
+        # The kernel may have removed it already: a veth is deleted with the namespace of its other end.
         subprocess.run(["ip", "link", "delete", link.name], check=False)
         until(lambda link=link: not link.exists(), f"{link.name} is gone")
     subprocess.run(["nft", "delete", "table", "ip", f"pyswarm_{cluster.options.link_prefix}"], check=True)
@@ -66,7 +66,7 @@ def test_everything_comes_back(own: Cluster) -> None:
     crash(own)
     daemons.start(own.config)
     until(lambda: own.pid("agent") and (own.run / "pyswarm.sock").exists(), "the daemons are up")
-    # Until the agent has registered, the managers believe what was true before.
+    # Until the agent has registered, the managers still have the state from before the crash.
     until(lambda: not before & {t.id for t in own.running("web")}, "the lost tasks are known to be lost")
     after = own.wait_running("web", 3)
     assert not before & {t.id for t in after}, "a container cannot have survived"

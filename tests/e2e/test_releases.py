@@ -71,7 +71,7 @@ def states(cluster: Cluster) -> list[str]:
     return cluster.cli("stack", "history", "--format", "{{.State}}", "rel").split()[::-1]
 
 
-def test_releases_go_out_and_are_taken_back(cluster: Cluster, tmp_path: Path) -> None:
+def test_releases_are_deployed_and_rolled_back(cluster: Cluster, tmp_path: Path) -> None:
     app = tmp_path / "app"
     for version in (1, 2, 3):
         done = release(cluster, app, version)

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
 def files_with(directory: Path, needle: bytes) -> list[str]:
-    """Files below a directory, on its own file system only, that hold the bytes."""
+    """Return the files below a directory, on the same file system, that contain the bytes."""
     found: list[str] = []
     device = directory.stat().st_dev
     for parent, names, files in os.walk(directory):
@@ -77,7 +77,7 @@ def test_the_state_is_closed_to_others(shared: Cluster) -> None:
     inner = shared.run / "manager"
     for directory in (shared.state, shared.state / "certs", shared.state / "manager", inner):
         assert directory.stat().st_mode & 0o077 == 0, directory
-    # A group `pyswarm`, where there is one, goes through to the socket.
+    # The group `pyswarm`, if it exists, may traverse the directory to reach the socket.
     assert shared.run.stat().st_mode & 0o067 == 0, shared.run
     for key in (shared.state / "certs" / "node.key", shared.state / "manager" / "seal.key"):
         assert key.stat().st_mode & 0o777 == 0o600, key

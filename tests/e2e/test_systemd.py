@@ -51,7 +51,7 @@ def machine(
         machine.boot()
         machine.pyswarm("init", "--advertise-addr", "127.0.0.1", "--cgroup-driver", request.param)
         context = busybox_context(directory)
-        # What the machine sees of its disk is its state directory.
+        # The only part of its disk that the machine sees is its state directory.
         context.rename(machine.directory / "state" / "image")
         machine.pyswarm("image", "build", "-t", "bb", "/var/lib/pyswarm/image")
         (machine.directory / "state" / "compose.yml").write_text(COMPOSE)
@@ -84,7 +84,7 @@ def is_replaced(machine: SystemdMachine, unit: str, pid: str) -> bool:
     return machine.unit(unit, "ActiveState") == "active" and machine.unit(unit, "MainPID") not in ("0", pid)
 
 
-def test_units_are_enabled_and_hold_what_is_theirs(machine: SystemdMachine) -> None:
+def test_units_are_enabled_and_contain_their_processes(machine: SystemdMachine) -> None:
     for unit in (MANAGER, AGENT):
         assert machine.unit(unit, "ActiveState") == "active"
         assert machine.unit(unit, "UnitFileState") == "enabled"
@@ -102,7 +102,7 @@ def test_units_are_enabled_and_hold_what_is_theirs(machine: SystemdMachine) -> N
 
 
 @pytest.mark.parametrize("unit", [AGENT, MANAGER])
-def test_a_killed_daemon_is_started_again_and_containers_never_know(
+def test_a_killed_daemon_is_restarted_without_affecting_containers(
     machine: SystemdMachine, unit: str
 ) -> None:
     before, pid = monitored(machine), machine.unit(unit, "MainPID")
@@ -124,7 +124,7 @@ def test_containers_serve_while_the_units_are_stopped(machine: SystemdMachine) -
     assert monitored(machine) == before
 
 
-def test_a_shutdown_stops_each_container_as_its_service_says(machine: SystemdMachine) -> None:
+def test_a_shutdown_stops_each_container_as_its_service_specifies(machine: SystemdMachine) -> None:
     began = time.monotonic()
     machine.shut_down()
     assert time.monotonic() - began < 20, "something was waited for that does not listen"

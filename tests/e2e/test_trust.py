@@ -35,7 +35,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
-    """m1, m2, m3 manage, w1 works; w2 has not joined."""
+    """m1, m2 and m3 are managers, w1 is a worker, and w2 has not joined."""
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("k", 3, 2)
     try:
@@ -83,7 +83,8 @@ def identity(machine: Machine) -> TLS:
 
 
 def lets_in(machine: Machine, port: int, tls: TLS, directory: Path) -> bool:
-    """Whether a listener lets in who comes with that certificate, whatever it shows itself."""
+    """Return whether a listener accepts a client with this certificate. The listener's own certificate is not
+    verified."""
     (directory / "pair").write_bytes(tls.cert + tls.key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -98,13 +99,13 @@ def lets_in(machine: Machine, port: int, tls: TLS, directory: Path) -> bool:
             context.wrap_socket(plain) as secured,
         ):
             secured.sendall(request)
-            return secured.recv(1) != b""  # with TLS 1.3 the refusal comes when one reads
+            return secured.recv(1) != b""  # with TLS 1.3, the rejection arrives at the first read
     except OSError:
         return False
 
 
 def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_path: Path) -> None:
-    """Held open by a worker that is down, the rotation outlives the leader that began it."""
+    """A worker that is down keeps the rotation from finishing, so that it outlives the leader that started it."""
     healthy(swarm)
     old, token = swarm.cli("ca"), swarm.cli("join-token", "-q", "worker").strip()
     former = identity(swarm.lab.machine("m2"))
@@ -150,9 +151,9 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
         joining.join(stranger)
 
 
-def test_one_root_after_the_other_leaves_the_managers_together(swarm: LabCluster) -> None:
-    """A manager's etcd reads what it trusts when it starts: were the old root gone before, it would refuse the others,
-    who come with certificates that nobody it knows has signed."""
+def test_consecutive_rotations_keep_the_managers_quorum(swarm: LabCluster) -> None:
+    """etcd reads its trusted roots only at startup. If the old root were dropped before every etcd had restarted, one
+    would reject the others' certificates as signed by an unknown root."""
     for _ in range(2):
         swarm.cli("ca", "--rotate", "--quiet")
         for name in ("m2", "m3"):
@@ -188,7 +189,7 @@ def is_locked(machine: Machine) -> bool:
 
 
 def lock(swarm: LabCluster) -> str:
-    """The key that unlocks the managers, who are locked from now on if they were not."""
+    """Turn autolock on if it is off, and return the unlock key."""
     swarm.cli("swarm", "update", "--autolock=true")
     for machine in managers(swarm):
         config = nodeconfig.load(machine.state)
@@ -196,7 +197,7 @@ def lock(swarm: LabCluster) -> str:
     return swarm.cli("unlock-key", "-q").strip()
 
 
-def test_a_managers_disk_opens_nothing(swarm: LabCluster) -> None:
+def test_a_locked_managers_disk_reveals_nothing(swarm: LabCluster) -> None:
     healthy(swarm)
     needle = secrets.token_hex(24)
     swarm.run_cli("config", "create", "needle", "-", input=needle)
@@ -264,8 +265,8 @@ def test_a_machine_that_was_switched_off_opens_with_the_new_key(swarm: LabCluste
     assert (no_key.returncode, "no unlock key is set" in no_key.stderr) == (1, True)
 
 
-def test_a_cluster_whose_root_has_ended_is_taken_back(tmp_path: Path) -> None:
-    """Nothing that its root has signed is believed any more: not the managers' certificates, not etcd's."""
+def test_a_cluster_whose_root_has_expired_is_recovered(tmp_path: Path) -> None:
+    """No certificate signed by that root is trusted any more, including the managers' and etcd's."""
     cluster = Cluster(tmp_path / "node")
     cluster.init()
     try:
@@ -289,8 +290,8 @@ def test_a_cluster_whose_root_has_ended_is_taken_back(tmp_path: Path) -> None:
         cluster.leave()
 
 
-def test_certificates_from_a_ca_outside(tmp_path: Path) -> None:
-    """A cluster without a CA key, locked as it is made; brought home by a rotation."""
+def test_certificates_from_an_external_ca(tmp_path: Path) -> None:
+    """The cluster has no CA key and is created with autolock. A rotation then switches it to a built-in CA."""
     outside = CfsslServer()
     cluster = Cluster(tmp_path / "outside")
     cluster.directory.mkdir()

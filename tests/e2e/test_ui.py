@@ -53,7 +53,7 @@ def page(cluster, tmp_path_factory):
 
 
 def aside(work: Callable[[], object]) -> object:
-    """In another thread: the browser's driver has this one's event loop."""
+    """Run the function in another thread, because the browser's driver uses this thread's event loop."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(work).result()
 
@@ -63,7 +63,7 @@ def visit(page: Page, path: str) -> None:
 
 
 def press(page: Page, button: str, answer: str = "", **fields: str) -> None:
-    """Click on something, fill in what it asks for, and agree."""
+    """Click a control, fill in its dialog, and confirm."""
     page.get_by_role("main").get_by_role("button", name=button, exact=True).click()
     dialog = page.get_by_role("dialog")
     for label, value in fields.items():
@@ -73,9 +73,9 @@ def press(page: Page, button: str, answer: str = "", **fields: str) -> None:
         expect(dialog).to_have_count(0)
 
 
-def test_what_is_clicked_on_a_service_happens(cluster, page):
+def test_the_buttons_of_a_service_take_effect(cluster, page):
     def runs(image: str, but: frozenset[str] = frozenset()) -> frozenset[str]:
-        """Ids of its tasks, once all of them have the image and none is one of the former."""
+        """Return the service's task ids, once all tasks have the image and none is one of the previous tasks."""
 
         def settled() -> frozenset[str] | None:
             tasks = cluster.wait_running("shop_web", 4)
@@ -107,7 +107,7 @@ def test_what_is_clicked_on_a_service_happens(cluster, page):
     until(lambda: "spare" not in cluster.cli("service", "ls"), "the service is gone")
 
 
-def test_what_is_clicked_on_a_node_happens(cluster, page):
+def test_the_buttons_of_a_node_take_effect(cluster, page):
     visit(page, "/nodes/w1")
     press(page, "Add labels", "Save", **{"One name=value per line": "disk=ssd"})
     expect(page.get_by_text("disk=ssd", exact=True)).to_be_visible()
@@ -124,7 +124,7 @@ def test_what_is_clicked_on_a_node_happens(cluster, page):
     assert shown.split() == ["active", "ssd"]
 
 
-def test_the_page_follows_the_cluster_and_changes_it(cluster, page):
+def test_the_web_ui_follows_the_cluster_and_changes_it(cluster, page):
     visit(page, "/")
     wrong = page.get_by_role("region", name="Problems")
     expect(wrong).to_contain_text("insufficient memory")

@@ -31,7 +31,8 @@ RECORDED = sorted((ROOT / "tests/fixtures").glob("state-*.backup"))
 
 @pytest.fixture(params=RECORDED, ids=lambda path: path.stem)
 def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
-    """One machine, on which the recorded state is started; the image is built there, as it was in its time."""
+    """One machine that starts from the recorded state. The image is built there, as it was when the state was
+    recorded."""
     cluster = LabCluster("g", 1, 0)
     first = cluster.first
     place = ("--cgroup-parent", first.cgroup, "--link-prefix", first.link.replace("-", ""))
@@ -49,8 +50,9 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
     assert sorted(swarm.cli("service", "ls", "--format", "{{.Name}}").split()) == told["names"]["service"]
     swarm.cli(
         "service", "update", "-d", "--image", "busybox", "shop_web"
-    )  # the state pins the build of its time
-    swarm.cli("volume", "update", "--node", "", "shop_data")  # its data were on the machine that is lost
+    )  # the state is pinned to the image that was built when it was recorded
+    # its data was on the original machine, which is gone
+    swarm.cli("volume", "update", "--node", "", "shop_data")
     web = swarm.wait_running("shop_web", 3)
     swarm.wait_running("shop_everywhere", 1)
     assert swarm.cli("exec", web[0].id, "cat", "/run/secrets/pw").strip() == "hunter2", "its key came along"
@@ -62,12 +64,12 @@ def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest
 
 
 def _answers(address: str) -> bool:
-    """The web server of the recorded image has one page, that there is none."""
+    """Return whether the web server answers. The recorded image serves only a "not found" page."""
     return "404" in fetch(address)
 
 
 def _newer_state_is_refused(swarm: LabCluster) -> None:
-    """A newer manager has raised the schema: this one must not lead any more, and says why."""
+    """Check that after a newer manager has raised the schema version, this manager refuses to lead and reports why."""
     asyncio.run(_raise_schema(nodeconfig.load(swarm.state)))
     os.kill(supervisor.holder(swarm.run / "manager.lock"), signal.SIGKILL)
 
@@ -78,7 +80,7 @@ def _newer_state_is_refused(swarm: LabCluster) -> None:
 
 
 async def _raise_schema(config: nodeconfig.NodeConfig) -> None:
-    """What the leader of a newer version would do."""
+    """Raise the schema version, as the leader of a newer version would."""
     sealer = Sealer.load(config.state / nodeconfig.SEAL_KEY)
     store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config), seal=sealer)
     try:

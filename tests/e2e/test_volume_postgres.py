@@ -27,7 +27,8 @@ def swarm() -> Iterator[LabCluster]:
 
 
 def test_a_postgres_outlives_its_node(swarm: LabCluster, tmp_path: Path) -> None:
-    """It moves with its data and loses nothing; it goes on from its copy and loses what is newer than that."""
+    """In a drain, it moves with its data and loses nothing. After a partition, it resumes from its replica and loses
+    only newer writes."""
     trial = Trial(swarm, tmp_path, random.Random(1))
     with trial.under_load():
         print(trial.play("drained"))

@@ -1,4 +1,4 @@
-"""Volumes on a cluster of several machines: a service finds its data, or waits for them."""
+"""Volumes on a cluster of several machines: a service either finds its data or waits for it."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ dd if=/dev/zero of=hole bs=1 count=1 seek=1G 2>/dev/null
 LOOK = "cd /data && cat who a/b/c && stat -c '%a %u:%g %h %Y %s %N' who a/b a/b/c gone hole && ls | wc -l && du -k hole"
 
 
-def test_data_go_where_their_service_goes(swarm: LabCluster, tmp_path: Path) -> None:
+def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(SHOP)
     swarm.cli("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "shop")
     (home,) = swarm.where(swarm.wait_running("shop_db", 1))
@@ -131,7 +131,8 @@ def test_a_drained_database_waits_for_its_data(swarm: LabCluster, tmp_path: Path
 
 
 def store_context(directory: Path) -> Path:
-    """The image of the example's store, with this machine's Redis in place of one that is installed in the build."""
+    """Return the build context of the example's store, with this machine's Redis instead of one installed during the
+    build."""
     context = busybox_context(directory)
     root = context / "root"
     (root / "usr/local/bin").mkdir(parents=True)
@@ -149,7 +150,7 @@ def store_context(directory: Path) -> Path:
 
 
 def test_the_examples_shop_keeps_its_products(swarm: LabCluster, tmp_path: Path) -> None:
-    """Its store, as the example has it, is drained away from a node."""
+    """The node that runs the example's store is drained."""
     swarm.build("shop-store", store_context(tmp_path))
     stack = yaml.safe_load((SHOP_EXAMPLE / "compose.yml").read_text())
     store = stack["services"]["store"]

@@ -24,7 +24,7 @@ PORT = 18099
 
 @pytest.fixture(scope="module")
 def swarm() -> Iterator[LabCluster]:
-    """Two managers and a worker that have the version before this one, installed by pip, and a service with a port."""
+    """Two managers and a worker with the previous version, installed by pip, and a service with a published port."""
     cluster = LabCluster("q", 2, 1)
     try:
         versions.install(cluster.lab.machines, versions.former_wheel(cluster.directory / "wheels"))
@@ -43,12 +43,12 @@ def swarm() -> Iterator[LabCluster]:
 
 
 def doors(swarm: LabCluster) -> list[str]:
-    """Where each machine answers for the service."""
+    """Return the service's address on each machine."""
     return [f"{machine.address}:{PORT}" for machine in swarm.lab.machines]
 
 
 class Visitors:
-    """Somebody who asks every machine for the page of a published port, all the time, and counts what fails."""
+    """A client that continuously requests a page from the published port on every machine, and counts the failures."""
 
     def __init__(self, addresses: Iterable[str]) -> None:
         self.answers = 0
@@ -75,23 +75,23 @@ class Visitors:
 
 
 def present(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Today's program on the first machine, whatever that has itself."""
+    """Run the current version's command line on the first machine, whichever version is installed there."""
     return swarm.first.exec(sys.executable, "-m", "cli.main", *arguments, timeout=500)
 
 
 @pytest.fixture
 def upgraded(swarm: LabCluster, tmp_path: Path) -> None:
-    """All machines have today's version."""
+    """Ensure that all machines have the current version."""
     if any(node.description.engine_version != __version__ for node in swarm.nodes().values()):
         done = present(swarm, "upgrade", str(versions.present_wheel(tmp_path)))
         assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_a_cluster_is_upgraded_while_it_is_visited(swarm: LabCluster, tmp_path: Path) -> None:
+def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_path: Path) -> None:
     before = {task.id for task in swarm.running("web")}
     wheel = str(versions.present_wheel(tmp_path))
     with Visitors(doors(swarm)) as visitors:
-        # One alone: the former version goes on leading, with a newer manager beside it.
+        # Upgrade only one node: the previous version keeps leading, next to a newer manager.
         done = present(swarm, "upgrade", wheel, "--node", "m2")
         assert done.returncode == 0, done.stdout + done.stderr
         _works(swarm, "mixed")
@@ -106,12 +106,12 @@ def test_a_cluster_is_upgraded_while_it_is_visited(swarm: LabCluster, tmp_path: 
 
 
 @pytest.mark.usefixtures("upgraded")
-def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
+def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None:
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
     versions.present_wheel(swarm.directory / "wheels", "0.9", node_agent__main=broken)
     own = str(
         swarm.first.directory / "env/bin/python"
-    )  # which finds it where the machine's very first one came from
+    )  # it downloads the version from the machine's original installation source
     done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "0.9", timeout=300)
     assert done.returncode == 1
     assert "did not become healthy with 0.9, and was rolled back" in done.stderr
@@ -123,7 +123,7 @@ def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
         lambda: {node.status.state for node in swarm.nodes().values()} == {NodeState.READY},
         "the nodes are back",
     )
-    swarm.wait_running("web", 3)  # some elsewhere, where the managers have held the node for dead meanwhile
+    swarm.wait_running("web", 3)  # some may have moved, if the managers marked the node down meanwhile
 
 
 @pytest.mark.usefixtures("upgraded")
@@ -139,7 +139,7 @@ def test_settings_change_while_it_works(swarm: LabCluster) -> None:
 
 
 @pytest.mark.usefixtures("upgraded")
-def test_the_doctor_sees_what_is_between_the_nodes_and_mends_it(swarm: LabCluster) -> None:
+def test_doctor_finds_and_fixes_network_problems_between_nodes(swarm: LabCluster) -> None:
     def told() -> str:
         return swarm.run_cli("doctor", "--all").stdout
 
@@ -153,8 +153,8 @@ def test_the_doctor_sees_what_is_between_the_nodes_and_mends_it(swarm: LabCluste
 
 
 @pytest.mark.usefixtures("upgraded")
-def test_what_is_asked_in_a_week(swarm: LabCluster) -> None:
-    """Commands of every day, with answers that must hold."""
+def test_everyday_commands_work(swarm: LabCluster) -> None:
+    """Runs everyday commands and checks their output."""
     assert "web" in swarm.cli("top", "--no-stream")
     assert "web: " in swarm.cli("why", "web")
     refused = swarm.run_cli("service", "update", "--image", "busybox:mistyped", "web")
@@ -169,7 +169,8 @@ def test_what_is_asked_in_a_week(swarm: LabCluster) -> None:
 
 
 def _works(swarm: LabCluster, word: str) -> None:
-    """Whatever runs where: each manager answers, one leads, writes are taken, tasks start and end."""
+    """Check, for any mix of versions, that each manager answers, one leads, writes are accepted, and tasks start and
+    stop."""
     managers = [machine for machine in swarm.lab.machines if machine.role == "manager"]
 
     def healthy() -> bool:

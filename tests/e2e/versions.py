@@ -15,7 +15,7 @@ from pyswarm import __version__
 
 ROOT = Path(__file__).parents[2]
 FORMER = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
-"""The code of the version before this one (tests/fixtures/record_code.sh)."""
+"""The code of the previous release (see tests/fixtures/record_code.sh)."""
 _ROOMS = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
@@ -30,8 +30,8 @@ def former_wheel(directory: Path, code: Path = FORMER) -> Path:
 
 
 def present_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
-    """Of this checkout. `needs` is a requirement.
-    `changed`: texts of files, named with `__` for `/` and without their `.py`."""
+    """Build a wheel of this checkout. `needs` adds a requirement. `changed` replaces the text of files, which are named
+    with `__` for `/` and without `.py`."""
     version = version or f"{__version__}.1"
     paths = (path for room in _ROOMS for path in (ROOT / room).rglob("*"))
     kept = (path for path in paths if path.is_file() and "__pycache__" not in path.parts)
@@ -50,7 +50,7 @@ def library_wheel(directory: Path, name: str) -> Path:
 def _wheel(
     directory: Path, version: str, files: Mapping[str, bytes], project: str = "pyswarm", needs: str = ""
 ) -> Path:
-    """What setuptools would make of the files, in a tenth of the time."""
+    """Build the wheel that setuptools would build from the files, in a tenth of the time."""
     directory.mkdir(exist_ok=True)
     target, info = directory / f"{project}-{version}-py3-none-any.whl", f"{project}-{version}.dist-info"
     requires = f"Requires-Dist: {needs}\n" if needs else ""

@@ -1,7 +1,7 @@
 """The cluster for golden scenarios: real reconcilers, fake nodes that always succeed, and a scripted clock.
 
-What a container does is told by its image: `hang` stays STARTING, `missing` cannot be pulled, `crash` fails as
-soon as it runs, `once` completes as soon as it runs; every other runs until the text says otherwise.
+A container's image decides its behavior: `hang` stays STARTING, `missing` cannot be pulled, `crash` fails as soon as it
+runs, and `once` completes as soon as it runs. Any other container runs until the scenario ends it.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ _CONDITIONS = {
 
 
 def seconds(text: str) -> float:
-    """`90`, `90s`, `5m`, `24h`."""
+    """Parse a duration: `90`, `90s`, `5m`, `24h`."""
     unit = {"s": 1.0, "m": 60.0, "h": 3600.0}.get(text[-1])
     return float(text) if unit is None else float(text[:-1]) * unit
 
@@ -140,7 +140,7 @@ class Stage:
         raise AssertionError("the reconcilers answer each other for ever")
 
     def tick(self, span: float) -> None:
-        """Let time pass, stopping at every alarm on the way."""
+        """Advance the time, running each timer that becomes due on the way."""
         end = self.now + span
         while True:
             self._run_nodes()
@@ -153,7 +153,7 @@ class Stage:
         self._run_nodes()
 
     def new_leader(self) -> None:
-        """Another manager takes over: nothing but the objects is left."""
+        """Let another manager take over. Only the stored objects survive."""
         self._led = True
         objects = [obj for kind in _ALL for obj in kind(self)]
         self._state = State(SeededIds(int(self.now)))
@@ -165,7 +165,7 @@ class Stage:
     # ---------------------------------------------------------------------------------- the nodes
 
     def _run_nodes(self) -> None:
-        """Every node that is up does what it was told, in no time, until nothing is left to do."""
+        """Let every node that is up carry out its assignments instantly, until nothing is left to do."""
         for _ in range(MOST_ROUNDS):
             moved = [] if self._frozen else [t for t in self.view.tasks() if self._next_state(t) is not None]
             volumes = [] if self._frozen else [v for v in self.view.volumes() if self._copied(v) is not v]
@@ -191,7 +191,7 @@ class Stage:
                     yield replace(old, status=replace(old.status, preflight=result))
 
     def _copied(self, volume: Volume) -> Volume:
-        """A volume that moves when the next pass of its copy has come whole."""
+        """Return a moving volume as it is after the next pass of its copy has completed."""
         phase = {"copying": "copied", "finishing": "finished"}.get(volume.move.phase if volume.move else "")
         return volume if phase is None else replace(volume, move=replace(volume.move, phase=phase))  # type: ignore[arg-type,type-var]
 
@@ -271,7 +271,7 @@ class Stage:
             self._node(name, lambda node: replace(node, status=status))
 
     def do_shutdown(self, names: list[str], said: Mapping[str, str]) -> None:
-        """Their machines are shutting down, and their agents say so."""
+        """The nodes' machines shut down, and their agents report that."""
         status = NodeStatus(state=NodeState.DISCONNECTED, since=self.now)
         for name in names:
             self._node(name, lambda node: replace(node, status=status))
@@ -314,7 +314,7 @@ class Stage:
         self._change(lambda tx: tx.delete(node))
 
     def do_forget_service(self, names: list[str], said: Mapping[str, str]) -> None:
-        """The record alone is gone, as after a restored backup."""
+        """Delete only the service's record, as after a backup was restored."""
         service = self._service(names[0])
         self._change(lambda tx: tx.delete(service))
 
@@ -413,14 +413,14 @@ class Stage:
             self._put(Volume(id=f"volume-{name}", spec=spec))
 
     def do_copied(self, names: list[str], said: Mapping[str, str]) -> None:
-        """Copies of a volume have come to these nodes."""
+        """Record that these nodes have received replicas of a volume."""
         for node_id in names[1:]:
             volume = self.view.by_name(Volume, names[0])
             assert volume is not None, f"no volume {names[0]}"
             self._put(with_copy(volume, VolumeCopy(node_id=node_id, at=self.now)))
 
     def do_restore(self, names: list[str], said: Mapping[str, str]) -> None:
-        """A volume is to go on from its last backup, on a node if one is named."""
+        """Restore a volume from its last backup, on the given node if there is one."""
         volume = self.view.by_name(Volume, names[0])
         assert volume is not None, f"no volume {names[0]}"
         spec = replace(volume.spec, backup=BackupSpec(to="/backups", secret="key"))
@@ -431,7 +431,7 @@ class Stage:
         )
 
     def do_forget_volumes(self, names: list[str], said: Mapping[str, str]) -> None:
-        """Nobody knows where they are, as in clusters of earlier versions."""
+        """Clear the volumes' home nodes, as in clusters of earlier versions."""
         self._led = False
         self._change(lambda tx: [tx.delete(volume) for volume in list(self.view.volumes())])
 
@@ -456,26 +456,26 @@ class Stage:
         self.tick(seconds(names[0]))
 
     def do_freeze(self, names: list[str], said: Mapping[str, str]) -> None:
-        """The nodes stop doing what they are told (until `thaw`)."""
+        """The nodes stop carrying out their assignments, until `thaw`."""
         self._frozen = True
 
     def do_thaw(self, names: list[str], said: Mapping[str, str]) -> None:
         self._frozen = False
 
     def do_nobody_leads(self, names: list[str], said: Mapping[str, str]) -> None:
-        """What happens from now on is written down, and nobody decides on it until `new-leader`."""
+        """From now on, changes are stored but no reconciler runs, until `new-leader`."""
         self._led = False
 
     def do_new_leader(self, names: list[str], said: Mapping[str, str]) -> None:
         self.new_leader()
 
     def do_outage(self, names: list[str], said: Mapping[str, str]) -> None:
-        """Time passes, and nobody leads; then somebody does."""
+        """Time passes without a leader, and then a new leader takes over."""
         self.now += seconds(names[0])
         self.new_leader()
 
     def do_use(self, names: list[str], said: Mapping[str, str]) -> None:
-        """What every running task of a service uses, from now until the next tick ends."""
+        """Set the resource usage of a service's running tasks, until the end of the next tick."""
         for task in self.view.tasks_of_service(self._service(names[0]).id):
             self.use[task.id] = TaskUse(
                 at=self.now + 15, nano_cpus=float(said["cpus"]) * 1e9, memory=int(said.get("memory", "0"))
@@ -484,7 +484,8 @@ class Stage:
     # ---------------------------------------------------------------------------------- the table
 
     def table(self) -> str:
-        """Services with something to say, then every task: name, node, desired and observed state, notes."""
+        """Return the services that have a status to show, and then every task: name, node, desired and observed state,
+        notes."""
         services = {service.id: service.spec.name for service in self._services()}
         tasks = sorted(
             self.view.tasks(), key=lambda t: (t.service_name, t.slot, t.node_id * (not t.slot), *_age(t))
@@ -495,7 +496,7 @@ class Stage:
         return "\n".join(lines) if lines else "(nothing)"
 
     def ends(self) -> str:
-        """What a command that waits for each service has to say now."""
+        """Return what a command that waits for each service would report now."""
         known = Known({node.id: node for node in self.view.nodes()}, {s.id: s for s in self.view.services()})
         found = [assess(service, self.view.tasks(), self.now, known) for service in self._services()]
         return "\n".join(self._named(_end(each)) for each in found)
@@ -507,7 +508,7 @@ class Stage:
         return f"{service.spec.name}: {self._named(_notes(service))}"
 
     def _named(self, text: str) -> str:
-        """With the tasks' ids replaced by their short names."""
+        """Return the text with task ids replaced by their short names."""
         for id, number in self._numbers.items():
             text = text.replace(id, number)
         return text
@@ -565,7 +566,7 @@ def _gpus(said: Mapping[str, str]) -> tuple[GenericResource, ...]:
 
 
 def changed(spec: ServiceSpec, said: Mapping[str, str]) -> ServiceSpec:
-    """The spec with what a command says on top."""
+    """Return the spec with a command's settings applied."""
     for key, value in said.items():
         spec = _set(spec, key, value)
     return spec
@@ -662,7 +663,7 @@ def _placement(placement: Placement, key: str, value: str) -> Placement:
 
 
 def _dependency(text: str) -> Dependency:
-    """`db:healthy`, `db:started:restart`, `db:completed:optional`."""
+    """Parse a dependency: `db:healthy`, `db:started:restart`, `db:completed:optional`."""
     name, condition, *flags = text.split(":")
     return Dependency(
         service=name,

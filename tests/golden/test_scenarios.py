@@ -27,7 +27,7 @@ def blocks(text: str) -> Iterator[tuple[list[str], str]]:
 
 
 def play(text: str) -> str:
-    """The scenario with what really happens."""
+    """Run the scenario, and return its text with the actual output in place of the expected output."""
     stage = Stage()
     out: list[str] = []
     for lines, _ in blocks(text):

@@ -1,1 +1,1 @@
-"""The same container here and under a real dockerd, looked at from inside."""
+"""Compares the same container, as seen from inside, under pyswarm and under a real dockerd."""

@@ -1,6 +1,7 @@
 """`make compare-docker`: prints how a container differs under pyswarm and under dockerd, with the reasons.
 
-Exits 1 for a difference without a reason. `--record` keeps what dockerd gave for the tests, which have none.
+Exits with 1 if a difference has no known reason. `--record` saves dockerd's results for the tests, which run without a
+dockerd.
 """
 
 from __future__ import annotations

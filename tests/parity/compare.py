@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 Facts = Mapping[str, object]
-"""As the probe has printed them."""
+"""A container's facts, as the probe prints them."""
 
 NEWER = "as docker 29 has it; this dockerd is older"
 REASONS: Sequence[tuple[str, str]] = (
@@ -24,7 +24,8 @@ REASONS: Sequence[tuple[str, str]] = (
 PORTABLE = ("rights", "devices", "environment", "rest", "refused families", "refused calls")
 """Parts that are the same on any machine, whatever its kernel, limits and cgroups."""
 BY_KERNEL = ("landlock_restrict_self",)
-"""Calls that both profiles allow, and of which some kernels look at the caller's rights before its arguments."""
+"""System calls that both profiles allow, but for which some kernels check the caller's privileges before the
+arguments."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,11 +34,11 @@ class Difference:
     here: str
     there: str
     reason: str
-    """"" when nobody knows: a fault."""
+    """Empty if the difference is unexplained, which is a bug."""
 
 
 def differences(here: Facts, there: Facts) -> list[Difference]:
-    """`there` is the real dockerd's."""
+    """Return the differences between the facts. `there` is from the real dockerd."""
     ours, theirs = dict(_flat(here)), dict(_flat(there))
     return [
         Difference(fact, ours.get(fact, "-"), theirs.get(fact, "-"), reason(fact))
@@ -47,7 +48,8 @@ def differences(here: Facts, there: Facts) -> list[Difference]:
 
 
 def portable(facts: Facts) -> Facts:
-    """What can be held against facts from another machine. A call that is not there may be missing in a kernel."""
+    """Return the facts that can be compared with another machine's. Missing system calls are left out, because they
+    depend on the kernel."""
     kept = {part: facts[part] for part in PORTABLE}
     calls = facts["refused calls"]
     assert isinstance(calls, Mapping)

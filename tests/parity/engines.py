@@ -1,4 +1,4 @@
-"""Two engines that speak Docker's API: a real dockerd in directories of its own, and a node of pyswarm's."""
+"""Two engines that serve Docker's API: a real dockerd in its own directories, and a pyswarm node."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ PROBE = Path(__file__).with_name("probe.py")
 
 @contextlib.contextmanager
 def pyswarm(directory: Path) -> Iterator[str]:
-    """A cluster of one node; the address of its Engine API."""
+    """Run a one-node cluster, and yield the address of its Engine API."""
     cluster = Cluster(directory)
     cluster.init()
     try:
@@ -63,12 +63,12 @@ def pyswarm(directory: Path) -> Iterator[str]:
 
 
 def facts(address: str, **options: object) -> dict[str, object]:
-    """What the probe says in a container with these options of docker-py's."""
+    """Run the probe in a container with these docker-py options, and return its facts."""
     client = docker.DockerClient(base_url=address, timeout=120)
     try:
         if not client.images.list(name=IMAGE):
             _make_image(client)
-        # The image has no Python: the machine's is shown to it, on both sides.
+        # The image has no Python, so the machine's is mounted into it, under both engines.
         volumes = [f"{PROBE}:/probe.py:ro", "/usr:/usr:ro"]
         command = ["/usr/bin/python3", "/probe.py"]
         container = client.containers.create(IMAGE, command, volumes=volumes, network_mode="none", **options)
@@ -84,7 +84,7 @@ def facts(address: str, **options: object) -> dict[str, object]:
 
 
 def _name(call: int) -> str:
-    """Of a system call on this machine."""
+    """Return the name of a system call on this machine."""
     library = ctypes.CDLL("libseccomp.so.2")
     library.seccomp_syscall_resolve_num_arch.restype = ctypes.c_char_p
     found = library.seccomp_syscall_resolve_num_arch(library.seccomp_arch_native(), call)
@@ -92,7 +92,7 @@ def _name(call: int) -> str:
 
 
 def _make_image(client: docker.DockerClient) -> None:
-    """Places for what is mounted, and the links of a system whose programs are all below /usr."""
+    """Create an image with only mount points, and the symlinks of a system whose programs are all below /usr."""
     with tempfile.TemporaryDirectory() as context:
         with tarfile.open(f"{context}/root.tar", "w") as root:
             for name in ("usr", "proc", "sys", "dev", "etc", "tmp"):

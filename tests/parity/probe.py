@@ -16,7 +16,7 @@ from pathlib import Path
 CALLS = 470
 FAMILIES = 46
 PATIENCE = 0.3
-"""Seconds after which a system call counts as one that waits, and so is allowed."""
+"""A system call that has not returned after this many seconds is blocking, and therefore allowed."""
 PATHS = (
     "/proc/acpi",
     "/proc/asound",
@@ -44,8 +44,8 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def attempt(number: int, *arguments: int) -> str:
-    """How a system call ends: `ok` or the error's number, `waits`, or `ends` the process. In a child, whom it may
-    harm; with arguments that are none, so that it does nothing."""
+    """Try a system call, and return `ok`, its error number, `waits` if it blocks, or `ends` if it kills the process. It
+    runs in a child process, with invalid arguments so that it has no effect."""
     reader, writer = os.pipe()
     child = os.fork()
     if not child:
@@ -67,13 +67,13 @@ def refused(said: str) -> bool:
 
 
 def calls() -> dict[str, str]:
-    """The system calls that are refused, by number: no permission, or not there."""
+    """Return the numbers of the system calls that are denied or do not exist."""
     tried = {str(number): attempt(number, *[-1] * 6) for number in range(CALLS)}
     return {number: said for number, said in tried.items() if refused(said)}
 
 
 def families() -> list[int]:
-    """The address families of which no socket may be made (others may be missing in the kernel)."""
+    """Return the address families for which sockets are denied. Other families may be missing from the kernel."""
     return [f for f in range(FAMILIES) if attempt(41, f, 2, 0) == "1" and attempt(41, f, 3, 0) == "1"]
 
 
@@ -93,7 +93,7 @@ def limits() -> dict[str, list[int]]:
 
 
 def mounts() -> dict[str, str]:
-    """By place: type and options, without what is another path or number each time."""
+    """Return each mount point's type and options, without the paths and numbers that differ on every run."""
     found: dict[str, str] = {}
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
         head, _, tail = line.partition(" - ")
@@ -122,7 +122,7 @@ def devices() -> dict[str, str]:
 
 
 def paths() -> dict[str, str]:
-    """What can be done with places of the kernel's: missing, empty, read, write."""
+    """Return the access to each of the kernel's special paths: missing, empty, read or write."""
     return {path: _access(Path(path)) for path in PATHS}
 
 
@@ -139,7 +139,7 @@ def _access(path: Path) -> str:
 
 
 def rest() -> dict[str, str]:
-    """What is one word each."""
+    """Return the remaining facts, which are single values."""
     sysctls = ("net/ipv4/ip_unprivileged_port_start", "net/ipv4/ping_group_range", "kernel/domainname")
     umask = os.umask(0o22)
     return {

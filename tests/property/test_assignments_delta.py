@@ -36,7 +36,7 @@ _Stored = TypeVar("_Stored", Task, Secret, Config, Volume)
 
 
 class Agent:
-    """What an agent does with what it is told."""
+    """A model of how an agent applies its assignments."""
 
     def __init__(self, complete: Assignments) -> None:
         assert complete.complete
@@ -84,7 +84,7 @@ def remove(held: dict[str, Any], ids: Iterable[str]) -> None:  # Any: each kind 
 
 
 def for_agent(task: Task) -> Task:
-    """Without what the agent reported itself, and what only managers read."""
+    """Remove the fields that the agent reported itself, and those that only managers read."""
     return replace(task, meta=Meta(), status=TaskStatus(), spec_version=0)
 
 
@@ -93,7 +93,7 @@ def table_for_agent(table: NetworkTable) -> NetworkTable:
 
 
 def what_a_node_may_see(view: View, node_id: str, told: Assignments) -> None:
-    """Its own tasks, and only what their specs name while they live."""
+    """Check that a node gets only its own tasks, and only the objects that its live tasks refer to."""
     assert {task.node_id for task in told.tasks} <= {node_id}
     assert all(task.status.state >= TaskState.ASSIGNED for task in told.tasks)
     live = [task for task in told.tasks if not terminal(task.status.state)]
@@ -118,8 +118,8 @@ def what_a_node_may_see(view: View, node_id: str, told: Assignments) -> None:
 @MODEST
 @given(HISTORIES, st.integers(0, 3))
 def test_deltas_add_up(steps: list[Step], pace: int) -> None:
-    """`pace` rounds share one collection, as when commits come faster than the sender. Everything travels as
-    bytes."""
+    """`pace` rounds share one delta, as happens when commits arrive faster than they are sent. Every message is encoded
+    and decoded."""
     history, tracker = History(), Tracker()
     agents: dict[str, Agent] = {}
     for number, step in enumerate(steps):
@@ -142,7 +142,7 @@ def test_deltas_add_up(steps: list[Step], pace: int) -> None:
 
 @MODEST
 @given(HISTORIES)
-def test_nothing_changed_nothing_told(steps: list[Step]) -> None:
+def test_no_change_gives_no_delta(steps: list[Step]) -> None:
     history, tracker = History(), Tracker()
     for step in steps:
         history.run(step)

@@ -1,5 +1,5 @@
-"""Laws of the loader: no input makes anything but a located error, canonical form is a fixed point,
-variables agree with a reference model, merging is associative."""
+"""Properties of the loader: any input gives a project or an error with a position, the canonical form is a fixed point,
+interpolation agrees with a reference model, and merging is associative."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def _write(parts: Any) -> str:
 
 
 def _reference(parts: Any, environment: Mapping[str, str]) -> str:
-    """What the parts stand for, computed on the tree they were written from."""
+    """Return the expected text, computed from the tree that the template was generated from."""
     out = ""
     for part in parts:
         if part[0] == "text":
@@ -97,7 +97,7 @@ def test_interpolation_agrees_with_the_reference(parts: Any, environment: dict[s
 
 @FAST
 @given(st.text("$${}AB:-?+ x", max_size=30), ENVIRONMENTS)
-def test_any_template_fills_or_says_why(template: str, environment: dict[str, str]) -> None:
+def test_any_template_is_filled_or_gives_an_error(template: str, environment: dict[str, str]) -> None:
     try:
         Substitution(environment).fill(template)
     except TemplateError as error:
@@ -106,7 +106,7 @@ def test_any_template_fills_or_says_why(template: str, environment: dict[str, st
 
 @FAST
 @given(st.text("AB=: '\"\\$#\n\r\t{}x1-export", max_size=40))
-def test_any_environment_file_parses_or_has_a_line(text: str) -> None:
+def test_any_environment_file_parses_or_gives_an_error_with_a_line(text: str) -> None:
     try:
         dotenv.parse(Source("e", text), {"A": "1"}.get)
     except ComposeErrors as error:
@@ -243,7 +243,8 @@ SERVICES = st.fixed_dictionaries(
         "extra_hosts": st.just({"a": "1.1.1.1"}) | st.just(["b=::1"]),
         "cap_add": st.lists(WORDS, unique=True, max_size=2),
         "restart": st.sampled_from(["no", "always", "on-failure:2"]),
-        # Of one kind throughout: a list between two mappings takes the place of the first, wherever one begins.
+        # Each value keeps one type across files. A list between two mappings would replace the first, so the order of
+        # merging would matter.
         "x-extra": st.dictionaries(WORDS, st.none() | WORDS, max_size=2),
     },
 )
@@ -258,7 +259,7 @@ PROJECTS = st.fixed_dictionaries(
 
 
 def _escaped(value: Any) -> Any:
-    """Dollar signs doubled, so that generated text holds no variables; keys left alone."""
+    """Double the dollar signs in values, so that generated text contains no variables."""
     if isinstance(value, str):
         return value.replace("$", "$$")
     if isinstance(value, dict):
@@ -315,7 +316,7 @@ def test_merging_a_file_over_itself_changes_nothing(document: dict[str, Any]) ->
 
 
 def _with_a_meaning(value: Any) -> Any:
-    """Without `x-` keys, whose lists append."""
+    """Return the document without `x-` keys, whose lists are appended in a merge."""
     if isinstance(value, dict):
         return {key: _with_a_meaning(child) for key, child in value.items() if not key.startswith("x-")}
     return value

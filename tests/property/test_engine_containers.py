@@ -1,5 +1,5 @@
-"""What goes into `POST /containers/create` comes back from `inspect`, or is refused by its name: over most fields of a
-container's Config, HostConfig and endpoints."""
+"""Most fields of a container's Config, HostConfig and endpoints in `POST /containers/create` are either returned by
+`inspect`, or refused with an error that names them."""
 
 from __future__ import annotations
 
@@ -150,7 +150,7 @@ ENDPOINT = {
 
 
 def _inspected(body: dict[str, Any]) -> dict[str, Any]:
-    """As the API does it, without a cluster."""
+    """Create and inspect a container as the API does, but without a cluster."""
     spec = host_config.service_spec("c", body, "n1", {})
     container = Container(task=None, service=Service(id="c", spec=spec))
     return extra_fields.completed(
@@ -164,7 +164,7 @@ def _inspected(body: dict[str, Any]) -> dict[str, Any]:
     host=st.fixed_dictionaries({}, optional=HOST),
     endpoint=st.fixed_dictionaries({}, optional=ENDPOINT),
 )
-def test_what_goes_in_comes_back(
+def test_created_fields_are_returned_by_inspect(
     config: dict[str, Any], host: dict[str, Any], endpoint: dict[str, Any]
 ) -> None:
     networks = {"EndpointsConfig": {"front": endpoint}}
@@ -199,11 +199,11 @@ SPECIAL = {
 }
 """Values that are accepted by themselves."""
 ELSEWHERE = ("ExposedPorts",)
-"""Takes effect together with another field."""
+"""Fields that take effect only together with another field."""
 
 
 def _outcome(name: str, form: str, *, host: bool) -> str:
-    """Whether some value of the field changes what the container's node is told."""
+    """Return whether any value of the field changes the task that the container's node receives."""
     values = {name: BY_FORM.get(form), **(HOST if host else CONFIG), **SPECIAL}[name]
 
     def spec(fields: dict[str, Any]) -> ServiceSpec:

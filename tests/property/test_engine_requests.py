@@ -1,5 +1,5 @@
-"""What clients write in specs comes back when they read them, or is refused by its name: over all fields that Docker's
-Engine API has for them."""
+"""Every field that Docker's Engine API has for specs is either returned when the spec is read, or refused with an error
+that names it."""
 
 from __future__ import annotations
 
@@ -40,11 +40,11 @@ ONLY: dict[str, st.SearchStrategy[Any]] = {
     "UpdateConfig.Order": st.sampled_from(("stop-first", "start-first")),
     **{f"HealthConfig.{name}": SECONDS for name in ("Interval", "Timeout", "StartPeriod", "StartInterval")},
 }
-"""Fields that do not take just any value of their form."""
+"""Fields that accept only some values of their type."""
 LEFT_OUT = {
     "Network": ("Id", "Created", "Scope", "Containers", "Peers", "Services", "ConfigOnly", "ConfigFrom"),
     "Volume": ("CreatedAt", "Mountpoint", "Options", "Scope", "Status", "UsageData", "ClusterVolume"),
-    "ServiceSpec": ("Networks",),  # the task's own come first
+    "ServiceSpec": ("Networks",),  # the task's own networks take precedence
     "TaskSpec": ("NetworkAttachmentSpec", "PluginSpec"),
     "ConfigReference": ("Runtime",),
     "Privileges": ("CredentialSpec",),
@@ -54,7 +54,7 @@ LEFT_OUT = {
     "RaftConfig": ("ElectionTick", "HeartbeatTick"),
     "Mount": ("ClusterOptions",),
 }
-"""Fields that requests have not or do not get back, and those that are refused (`REFUSED`)."""
+"""Fields that are not part of requests, are not returned, or are refused (`REFUSED`)."""
 ALTERNATIVES = {
     "BindOptions": (
         ("Propagation", "NonRecursive", "CreateMountpoint", "ReadOnlyNonRecursive"),
@@ -65,7 +65,7 @@ ALTERNATIVES = {
     "SELinuxContext": (("Disable",), ("User", "Role", "Type", "Level")),
     "ServiceMode": (("Replicated",), ("Global",), ("ReplicatedJob",), ("GlobalJob",)),
 }
-"""Fields of which a request has one group."""
+"""Mutually exclusive groups of fields."""
 MOUNTS = {
     "bind": "BindOptions",
     "volume": "VolumeOptions",
@@ -100,7 +100,7 @@ REFUSED: tuple[tuple[str, Any, str], ...] = (
 
 
 def values(form: str) -> st.SearchStrategy[Any]:
-    """Anything of a form; of an object any of its fields."""
+    """Generate any value of a form. For an object, any subset of its fields is generated."""
     if form[0] == "[":
         return st.lists(values(form[1:-1]), min_size=1, max_size=1)
     if form[0] == "{":
@@ -139,7 +139,7 @@ def _objects(form: str, fields: dict[str, st.SearchStrategy[Any]]) -> st.SearchS
 
 
 def lost(asked: Any, shown: Any, where: str = "") -> Iterator[str]:
-    """Fields that were asked for and are not shown."""
+    """Yield the fields that were requested but are not returned."""
     if isinstance(asked, dict):
         for name, value in asked.items():
             yield from lost(value, shown.get(name) if isinstance(shown, dict) else None, f"{where}.{name}")
@@ -163,7 +163,7 @@ KINDS: dict[str, Callable[[Any], Any]] = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_goes_in_comes_back(kind: str) -> None:
+def test_written_fields_are_returned(kind: str) -> None:
     @settings(max_examples=60, deadline=None, suppress_health_check=list(HealthCheck))
     @given(values(kind))
     def check(body: Any) -> None:
@@ -178,7 +178,7 @@ def test_the_usual_restart_policy_comes_back():
 
 
 @pytest.mark.parametrize(("kind", "body", "named"), REFUSED)
-def test_what_pyswarm_has_not_is_refused_by_name(kind: str, body: Any, named: str) -> None:
+def test_unsupported_fields_are_refused_by_name(kind: str, body: Any, named: str) -> None:
     with pytest.raises(Invalid) as caught:
         KINDS[kind](body)
     assert str(caught.value).startswith(named)

@@ -260,7 +260,7 @@ service = st.builds(
 
 
 def _as_managers_take_it(spec: ServiceSpec) -> ServiceSpec:
-    """A job restarts on failure or not at all."""
+    """Adjust the spec as the managers would: a job restarts on failure or not at all."""
     if not spec.mode.kind.endswith("-job") or spec.task.restart.condition != "any":
         return spec
     return replace(spec, task=replace(spec.task, restart=replace(spec.task.restart, condition="on-failure")))
@@ -270,7 +270,7 @@ service = service.map(_as_managers_take_it)
 
 
 def wire(value: object) -> Any:
-    """What a client receives and sends."""
+    """Pass the value through JSON, as a client receives and sends it."""
     return json.loads(json.dumps(value))
 
 
@@ -311,7 +311,7 @@ EXTENSIONS = (
 
 
 def _as_docker_writes_it(value: Any) -> Any:
-    """Without the fields that docker's client does not know, at any depth."""
+    """Remove the fields that Docker's client does not know, at any depth."""
     if isinstance(value, list):
         return [_as_docker_writes_it(each) for each in value]  # pyright: ignore[reportUnknownVariableType]
     if isinstance(value, dict):
@@ -321,8 +321,9 @@ def _as_docker_writes_it(value: Any) -> Any:
 
 @settings(max_examples=30, deadline=None)
 @given(service, service)
-def test_what_docker_does_not_know_is_kept(spec: ServiceSpec, other: ServiceSpec) -> None:
-    """docker reads a service, changes what it knows and writes it: the rest must be as before."""
+def test_fields_unknown_to_docker_are_kept(spec: ServiceSpec, other: ServiceSpec) -> None:
+    """Docker's client reads a service, changes the fields that it knows, and writes it back. All other fields must be
+    unchanged."""
     body = _as_docker_writes_it(wire(structs.service_spec_json(spec)))
     again = structs.service_spec(body, replace(spec, labels=other.labels, mode=other.mode))
     assert again == spec

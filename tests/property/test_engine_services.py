@@ -1,4 +1,4 @@
-"""What the documentation says of each field of a service's spec in the Engine API is what the code does with it."""
+"""The documentation's table of service fields in the Engine API matches what the code does with each field."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ WITH = {
     "NetworkAttachmentConfig": {"Target": "front"},
     "SeccompOpts": {"Mode": "custom", "Profile": "e30="},
 }
-"""What an object needs for its other fields to count."""
+"""The fields that an object needs before its other fields have any effect."""
 TYPES = {options: kind for kind, options in MOUNTS.items()}
 
 
@@ -59,7 +59,8 @@ def _differing(one: Any, other: Any, name: str = "") -> Iterator[str]:
 
 
 def test_the_documentation_says_which_fields_of_a_service_have_no_effect():
-    """A field that changes nothing was tried with its usual value: that none is dropped is in test_engine_requests."""
+    """A field that changes nothing here was tried with its default value. test_engine_requests checks that no field is
+    dropped."""
     tried, only_shown = set(), []
     for path, without, having in _tries("ServiceSpec"):
         changed = set(_differing(structs.service_spec(without), structs.service_spec(having)))

@@ -20,15 +20,15 @@ EXPRESSIONS = st.recursive(
 
 
 @given(EXPRESSIONS, st.text("ab1.", max_size=6))
-def test_as_python_matches(expression, name):
+def test_matches_like_python(expression, name):
     assert part_of(expression, name) == (re.search(expression, name) is not None)
 
 
 @pytest.mark.parametrize("expression", ["(a+)+$", "(a|aa)*b", ".*" * 30 + "b", "((a{99}){99}){99}"])
-def test_what_would_take_python_for_ever(expression):
+def test_patterns_with_exponential_backtracking_are_fast(expression):
     assert not part_of(expression, "a" * 60 + "-")
 
 
 @pytest.mark.parametrize("expression", ["(", "a)", "[", "*", "\\", "[[:alpha:]]", "(" * 999])
-def test_what_cannot_be_read_matches_nothing(expression):
+def test_an_invalid_pattern_matches_nothing(expression):
     assert not part_of(expression, "a")

@@ -48,7 +48,7 @@ def test_states_only_move_forward(states: list[TaskState]) -> None:
 def test_every_task_ends_or_holds(
     desired: TaskState, observed: TaskState, container: Container, prepared: bool, data: st.DataObject
 ) -> None:
-    """From any state, steps that succeed or fail lead to the end (or to a hold) in a few steps."""
+    """From any state, a few steps, whether they succeed or fail, lead to a terminal state or a held task."""
     for _ in range(8):
         step = next_step(desired, observed, container, prepared)
         if step in (Step.CLEAN, Step.HOLD):
@@ -70,7 +70,7 @@ def test_every_task_ends_or_holds(
 @given(
     st.floats(0.5, 60), st.floats(0, 60), st.integers(1, 5), st.lists(st.booleans(), min_size=1, max_size=60)
 )
-def test_unhealthy_needs_its_retries(
+def test_unhealthy_needs_enough_consecutive_failures(
     interval: float, start_period: float, retries: int, results: list[bool]
 ) -> None:
     policy = HealthPolicy(argv=("x",), interval=interval, start_period=start_period, retries=retries)

@@ -17,8 +17,8 @@ VALUES = ("a", "b")
 
 
 def brute_force(history: Sequence[Operation]) -> bool:
-    """The definition: some order of all that was answered, and of some of what was not, that keeps to the times and
-    to the model."""
+    """Apply the definition directly: search for an order of all answered operations, and some unanswered ones, that
+    respects their times and the model."""
     pending = [operation for operation in history if operation.pending]
     answered = [operation for operation in history if not operation.pending]
     for count in range(len(pending) + 1):
@@ -69,8 +69,8 @@ def test_the_search_agrees_with_the_definition(history: list[Operation]) -> None
 
 
 def played(seed: int, length: int = 120, clients: int = 4, losses: float = 0.1) -> list[Operation]:
-    """A history of one true copy: each operation happens at an instant between its call and its answer, and some of
-    the answers are lost."""
+    """Return a history of a correct store: each operation takes effect at one instant between its call and its
+    response, and some responses are lost."""
     chance = random.Random(seed)
     history: list[Operation] = []
     free = [0.0] * clients
@@ -105,7 +105,7 @@ def _action(chance: random.Random, known: str, value: str) -> Action:
 
 
 def _happen(state: str, action: Action) -> tuple[str | None, str]:
-    """The answer of a true copy, and its state afterwards."""
+    """Return a correct store's response, and its state afterwards."""
     for answer in (state or None,) if isinstance(action, Read) else ("done", "gone", "refused"):
         after = step(state, Operation("", action, answer, 0.0, 0.0))
         if after is not None:
@@ -114,14 +114,14 @@ def _happen(state: str, action: Action) -> tuple[str | None, str]:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_true_copy_is_linearizable(seed: int) -> None:
+def test_a_correct_store_is_linearizable(seed: int) -> None:
     verdict = check(played(seed), OBJECT)
     assert verdict.linearizable, str(verdict)
 
 
 def violations(history: list[Operation]) -> Iterator[tuple[str, list[Operation]]]:
-    """The history of a true copy as stores that break a promise would go on with it, one way each: the operations of
-    the client `late` do not fit."""
+    """Extend a correct history in each way that a faulty store could. The operations of the client `late` are the
+    violations."""
     end = max(o.answered for o in history if not o.pending) + 1
     written = [o.action.value for o in history if isinstance(o.action, Create | Change)]
     changes = [o for o in history if isinstance(o.action, Change) and o.answer == "done"]
@@ -144,18 +144,18 @@ def violations(history: list[Operation]) -> Iterator[tuple[str, list[Operation]]
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_broken_promises_are_found(seed: int) -> None:
+def test_violations_are_found(seed: int) -> None:
     for what, broken in violations(played(seed, losses=0.0)):
         verdict = check(broken, OBJECT)
         assert not verdict.linearizable, f"{what}: not found"
         assert {operation.client for operation in verdict.stuck} == {"late"}, f"{what}: {verdict}"
 
 
-def test_a_thousand_operations_are_no_matter() -> None:
+def test_a_thousand_operations_can_be_checked() -> None:
     assert check(played(1, length=1000, clients=6), OBJECT).linearizable
 
 
-def test_a_verdict_tells_what_went_wrong() -> None:
+def test_a_verdict_describes_the_violation() -> None:
     history = [
         Operation("w", Create("a"), "done", 0.0, 1.0),
         Operation("r", Read(), None, 2.0, 3.0),
@@ -167,7 +167,7 @@ def test_a_verdict_tells_what_went_wrong() -> None:
     assert "read -> None" in told
 
 
-def test_what_was_read_may_be_gone_and_another_of_its_name_there() -> None:
+def test_an_object_can_be_deleted_and_recreated_after_it_was_read() -> None:
     history = [
         Operation("w", Create("a"), "done", 0.0, 1.0),
         Operation("w", Remove(), "done", 1.0, 2.0),

@@ -93,7 +93,7 @@ def placed_tasks_are_complete(view: View) -> None:
 
 
 def planning_again_plans_nothing(history: History) -> None:
-    """For the reconcilers that went through it all as well as for those of a new leader."""
+    """Check this both for the reconcilers that saw the whole history, and for those of a new leader."""
     view, now = history.rounds.view, history.rounds.now
     for reconciler in (*history.rounds.reconcilers, Allocator(), Scheduler()):
         plan = reconciler.plan(view, sorted(set(reconciler.everything(view))), now)
@@ -130,7 +130,7 @@ def test_invariants(steps: list[Step]) -> None:
 
 @MODEST
 @given(HISTORIES)
-def test_caches_equal_ones_made_anew(steps: list[Step]) -> None:
+def test_caches_equal_freshly_computed_ones(steps: list[Step]) -> None:
     """The caches inside the reconcilers, after all rounds and rollbacks."""
     history = History()
     for step in steps:

@@ -36,20 +36,21 @@ OPERATION = st.one_of(
 
 @dataclass
 class History:
-    """A machine, its managers' wish, and the agents that come and go."""
+    """A machine, the desired state from its managers, and a succession of agents."""
 
     directory: Path
     machine: Machine = field(default_factory=Machine)
     wanted: dict[str, Task] = field(default_factory=dict[str, Task])
     used: set[str] = field(default_factory=set[str])
-    """Ids that were removed: never given again."""
+    """The ids of removed tasks, which are never reused."""
     seen: dict[str, TaskStatus] = field(default_factory=dict[str, TaskStatus])
 
     synced: dict[str, TaskStatus] = field(default_factory=dict[str, TaskStatus])
-    """The managers' view of the statuses: as old as the last `sync`."""
+    """The managers' view of the statuses, as of the last `sync`."""
 
     broken: list[str] = field(default_factory=list[str])
-    """What was reported against the rules. Not raised at once: an agent takes that for a failure of the task."""
+    """Reports that broke the rules. They are not raised immediately, because the agent would treat that as a failure of
+    the task."""
 
     def __post_init__(self) -> None:
         self.paths = Paths(state=self.directory / "state", run=self.directory / "run")
@@ -63,7 +64,8 @@ class History:
             self.broken.append(f"{update.task_id} is reported to have ended before its container is gone")
 
     def reboot(self) -> None:
-        """What had not begun to start is prepared anew, which the managers do not see as a step back."""
+        """Reboot. Tasks that had not begun to start are prepared again, which the managers do not count as moving
+        backwards."""
         self.machine.reboot()
         shutil.rmtree(self.paths.run, ignore_errors=True)
         self.seen = {id: status for id, status in self.seen.items() if status.state >= TaskState.STARTING}
@@ -82,12 +84,12 @@ class History:
         )
 
     def full(self) -> Assignments:
-        """What the managers would send: their own view of the status with it."""
+        """Return the complete assignments that the managers would send, with their own view of each status."""
         known = [replace(task, status=self.synced.get(task.id, task.status)) for task in self.wanted.values()]
         return Assignments(tasks=tuple(known))
 
     def want(self, operation: str, task_id: str, image: str) -> Assignments | None:
-        """Change the wish; the delta that tells an agent so."""
+        """Change the desired state, and return the delta that informs an agent."""
         task = self.wanted.get(task_id)
         if operation == "assign" and task is None and task_id not in self.used:
             task = Task(
@@ -116,7 +118,7 @@ async def turns(count: int) -> None:
 
 
 async def play(history: History, operations: list[tuple[str, str, str]]) -> None:
-    """Agents one after the other: each lives until the next kill or reboot."""
+    """Run one agent after another. Each lives until the next kill or reboot."""
     rest = iter([*operations, ("end", "", "")])
     operation = ""
     while operation != "end":
@@ -151,7 +153,7 @@ async def step(history: History, worker: Worker, operation: str, task_id: str, a
 
 
 async def finish(history: History, worker: Worker) -> None:
-    """Let everything settle, then compare the machine with the wish."""
+    """Let everything settle, and then compare the machine with the desired state."""
     history.machine.pull_gate.set()
     await worker.apply(history.full())
     history.synced.update(history.seen)
@@ -178,7 +180,7 @@ async def finish(history: History, worker: Worker) -> None:
 @given(st.lists(OPERATION, max_size=25))
 @example([("assign", "t1", "missing"), ("turns", "", "20"), ("reboot", "", ""), ("kill", "", "")])
 @example([("assign", "t1", "web"), ("turns", "", "20"), ("reboot", "", ""), ("kill", "", "")])
-def test_any_history_ends_well(operations: list[tuple[str, str, str]]) -> None:
+def test_any_history_converges(operations: list[tuple[str, str, str]]) -> None:
     directory = Path(tempfile.mkdtemp(prefix="psw-", dir="/dev/shm"))
     try:
         asyncio.run(play(History(directory), operations))

@@ -1,7 +1,7 @@
 """An Ansible session: the playbook in this directory is run, run again, run in check mode, and undone.
 
-Wants DOCKER_HOST, PORT (free), the image `busybox` in the engine and an empty working folder; prints which tasks
-changed something and which failed, and why.
+Needs DOCKER_HOST, a free PORT, the image `busybox` in the engine, and an empty working directory. Prints which tasks
+changed something, which failed, and why.
 """
 
 import json

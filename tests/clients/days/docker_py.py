@@ -1,6 +1,6 @@
 """A docker-py session that manages containers, networks, volumes, images and services.
 
-Wants DOCKER_HOST and the image `busybox` in the engine, which is a swarm's manager; prints what was answered.
+Needs DOCKER_HOST and the image `busybox` in the engine, which must be a swarm manager. Prints the responses.
 """
 
 import io
@@ -31,7 +31,8 @@ def refused(what, call, *arguments, **options):
 
 
 def fails(what, call, *arguments, **options):
-    """Where the reference names no status, and dockerd's is what SwarmKit or libnetwork happen to say."""
+    """Check only that the call fails. The API reference names no status here, and dockerd's comes from SwarmKit or
+    libnetwork."""
     try:
         call(*arguments, **options)
         say(what, "done")
@@ -40,7 +41,7 @@ def fails(what, call, *arguments, **options):
 
 
 def of(struct, names):
-    """Go's nil, and what is empty, are the same to clients."""
+    """Treat Go's nil and empty values as equal, as clients do."""
     return {name: None if struct.get(name) in ([], {}) else struct.get(name) for name in names.split()}
 
 
@@ -287,7 +288,7 @@ def images():
 
 
 def corners():
-    """Mostly what must stay when something else goes."""
+    """Edge cases, mostly objects that must remain when another is removed."""
     said = client.containers.run("busybox", "sh -c 'sleep 0.3; seq 50000'", remove=True)
     say("lines that are read after the removal", said.count(b"\n"))
     say("a bind without a source", client.containers.run("busybox", "ls -d /d", volumes=["/d"]))

@@ -1,6 +1,6 @@
 """A session of raw HTTP requests, which checks the status codes and messages that client libraries rely on.
 
-Wants DOCKER_HOST and the image `busybox` in the engine; prints what was answered.
+Needs DOCKER_HOST and the image `busybox` in the engine. Prints the responses.
 """
 
 import gzip
@@ -21,7 +21,7 @@ def ask(method, path, /, body=None, *, version="1.51", data=None, **query):
 
 
 def told(words, response, *, status=True):
-    """Whether an answer has the words. Without `status` where dockerd's is 500 for a client's mistake."""
+    """Print whether a response contains the text. Omit `status` where dockerd returns 500 for a client's mistake."""
     text = response.text
     if response.status_code >= 400 and text.startswith("{"):
         text = response.json()["message"]
@@ -52,7 +52,7 @@ def shown(id, version="1.51"):
 
 
 def soon(condition):
-    """Whether it holds within five seconds: what is to be removed lingers for ten."""
+    """Return whether the condition holds within five seconds. Containers that are being removed linger for ten."""
     end = time.monotonic() + 5
     while not (found := condition()) and time.monotonic() < end:
         time.sleep(0.05)

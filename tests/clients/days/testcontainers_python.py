@@ -1,6 +1,6 @@
 """A Testcontainers for Python session: tests create the containers that they need and leave none behind.
 
-Wants DOCKER_HOST, the images `busybox` and the reaper's in the engine; prints what was found.
+Needs DOCKER_HOST, and both `busybox` and the reaper's image in the engine. Prints the results.
 """
 
 import time
@@ -116,7 +116,7 @@ def composed(folder: Path) -> None:
 
 
 def left_behind() -> None:
-    """What a session forgets is removed for it."""
+    """The reaper removes the containers that a session leaves behind."""
     engine = docker.from_env()
     mine = {"label": f"{LABEL_SESSION_ID}={SESSION_ID}"}
     forgotten = DockerContainer("busybox", command="sleep 1000", name="tc-forgotten").start()
