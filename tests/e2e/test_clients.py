@@ -24,7 +24,7 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
 
 
 @pytest.mark.parametrize("day", [day for day in DAYS if day not in LONG])
-def test_a_client_session_matches_dockerd(day: str, engine: Engine, tmp_path: Path) -> None:
+def test_session(day: str, engine: Engine, tmp_path: Path) -> None:
     found, wanted = play(day, engine, tmp_path / "day"), expected(day).read_text()
     assert found == wanted, "\n".join(
         difflib.unified_diff(wanted.splitlines(), found.splitlines(), "dockerd", "pyswarm", lineterm="")

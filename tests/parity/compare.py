@@ -48,8 +48,8 @@ def differences(here: Facts, there: Facts) -> list[Difference]:
 
 
 def portable(facts: Facts) -> Facts:
-    """Return the facts that can be compared with another machine's. Missing system calls are left out, because they
-    depend on the kernel."""
+    """Return the facts that can be compared with another machine's. Only denied system calls count: the
+    missing ones depend on the kernel."""
     kept = {part: facts[part] for part in PORTABLE}
     calls = facts["refused calls"]
     assert isinstance(calls, Mapping)

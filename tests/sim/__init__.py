@@ -1,1 +1,1 @@
-"""A whole cluster in one process, in virtual time, with faults by seed."""
+"""A whole cluster in one process, in virtual time, with faults generated from a seed."""

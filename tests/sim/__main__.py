@@ -10,7 +10,7 @@ from tests.sim.history import STEPS_PER_HISTORY, play
 from tests.sim.pool import Pool
 
 MILESTONE = 500
-"""Histories between two words of how far a long run is."""
+"""The number of histories between two progress reports in a long run."""
 
 
 def main() -> int:

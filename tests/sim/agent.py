@@ -1,8 +1,8 @@
 """A simulated node: the agent's real decision logic over fake containers.
 
-What a container does is told by its image's name: `ok` runs for ever, `slow` takes ten seconds to start,
-`crash` exits with 1 soon after it started, `late` half a minute later, `flaky` now and then, `job` exits
-with 0, `missing` cannot be pulled, `stuck` is pulled for ever.
+A container's image name decides its behavior: `ok` runs forever, `slow` takes ten seconds to start, `crash` exits with
+1 soon after it starts, `late` does so after half a minute, `flaky` does so occasionally, `job` exits with 0, `missing`
+cannot be pulled, and the pull of `stuck` never ends.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ RPC_TIMEOUT = 5.0
 
 
 async def end(tasks: Sequence[asyncio.Task[None]]) -> None:
-    """Cancel the tasks and wait until they are over; how they ended is nobody's business any more."""
+    """Cancel the tasks and wait until they have ended, ignoring their results."""
     for task in tasks:
         task.cancel()
     if tasks:
@@ -60,7 +60,7 @@ async def end(tasks: Sequence[asyncio.Task[None]]) -> None:
 
 @dataclass(slots=True)
 class NetworkQuality:
-    """How bad the network is: chances per message, and the longest delay in seconds."""
+    """The network's faults: probabilities per message, and the longest delay in seconds."""
 
     delay: float = 0.02
     lose: float = 0.0
@@ -82,7 +82,7 @@ class Held:
 
 
 class Agent:
-    """One node's agent and containers, connected to whoever leads."""
+    """One node's agent and containers, connected to the current leader."""
 
     def __init__(
         self,
@@ -104,7 +104,7 @@ class Agent:
         self._weather = weather
         self._fail = fail
         self.started: Callable[[Task, str], None] = lambda task, node_id: None
-        """Told of each container that starts."""
+        """Called for each container that starts."""
         self.cut = False
         """Whether no message gets through (a partition, or an agent that hangs)."""
         self.held: dict[str, Held] = {}
@@ -124,7 +124,7 @@ class Agent:
         self._session = self._spawn(self._run())
 
     def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
-        """A task whose mistakes end the history."""
+        """Start an asyncio task whose errors fail the simulation."""
         task = asyncio.get_running_loop().create_task(work)
 
         def ended(task: asyncio.Task[None]) -> None:
@@ -136,7 +136,7 @@ class Agent:
         return task
 
     def crash(self) -> None:
-        """The machine loses power: agent and containers are gone, and what the agent had in memory."""
+        """Simulate a power failure: the agent, its in-memory state and the containers are gone."""
         if self._session is not None:
             self._session.cancel()
             self._session = None
@@ -192,7 +192,8 @@ class Agent:
     async def _travel(
         self, dispatcher: Dispatcher, call: Callable[[], Awaitable[T]], duplicate: bool = False
     ) -> T:
-        """One request over the simulated network: late, lost before or after it was carried out, or twice."""
+        """Send one request over the simulated network. It may be delayed, duplicated, or lost before or after it is
+        processed."""
         await asyncio.sleep(self._rng.uniform(0.0, self._weather.delay))
         if not self._serves(dispatcher):
             raise NotFound("this manager does not lead any more")
@@ -213,7 +214,7 @@ class Agent:
         return answer
 
     async def _again(self, dispatcher: Dispatcher, call: Callable[[], Awaitable[object]]) -> None:
-        """The same message once more, after others that were sent later."""
+        """Deliver a duplicate of a message, after others that were sent later."""
         await asyncio.sleep(self._rng.uniform(0.0, 10.0))
         if self._serves(dispatcher):
             with contextlib.suppress(PyswarmError, TimeoutError):
@@ -264,7 +265,7 @@ class Agent:
     # ------------------------------------------------------------------------------------ the tasks
 
     def apply(self, assignments: Assignments) -> None:
-        """Take over what the managers assign: everything, or a difference."""
+        """Apply the managers' assignments: a complete set or a delta."""
         self.tables.take(assignments)
         told = {task.id: task for task in assignments.tasks}
         gone = list(assignments.removed_tasks)
@@ -338,7 +339,7 @@ class Agent:
             self._set(held, state=TaskState.FAILED, err="container lost")
 
     async def _news(self, held: Held, timeout: float | None) -> None:
-        """Wait until the managers say something new about the task, at most for `timeout`."""
+        """Wait until the managers change the task, or until `timeout`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await held.news.wait()

@@ -1,7 +1,7 @@
 """Virtual time: an event loop whose clock jumps to the next timer as soon as nothing is left to do.
 
-Everything that waits through asyncio (leases, back-offs, heartbeats, the controller's alarms) then runs in
-virtual time, in an order that depends on nothing but the program: a history is replayed by its seed.
+Everything that waits through asyncio (leases, backoffs, heartbeats, the controller's timers) then runs in virtual time
+and in a deterministic order, so a history can be replayed from its seed.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ MOST_TURNS = 100_000
 
 
 class Deadlock(AssertionError):
-    """Nothing is left to do and no timer is set: somebody waits for what never comes."""
+    """Nothing is left to run and no timer is set, so some task would wait forever."""
 
 
 class _NoInput(selectors.SelectSelector):
-    """A selector to which nothing ever happens; instead of waiting it moves the clock."""
+    """A selector that never has events. Instead of waiting, it advances the clock."""
 
     def __init__(self) -> None:
         super().__init__()

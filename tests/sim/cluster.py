@@ -1,7 +1,7 @@
-"""The simulated cluster: the real managers over a store in memory, and nodes with made-up containers.
+"""The simulated cluster: the real managers on an in-memory store, and nodes with fake containers.
 
-Three managers campaign for the lead; the leader runs the real controller, reconcilers, allocator, scheduler
-and dispatcher. Every commit is checked against the invariants at the moment the store takes it.
+Three managers campaign for leadership. The leader runs the real controller, reconcilers, allocator, scheduler and
+dispatcher. Every commit is checked against the invariants when the store accepts it.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def all_reconcilers(use: dict[str, TaskUse]) -> Sequence[Reconciler]:
 
 
 class CheckedServer(MemoryServer):
-    """A store that looks at every commit before it lets it count."""
+    """A store that checks the invariants of every commit."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -120,7 +120,7 @@ class CheckedServer(MemoryServer):
                 raise Violated(f"deleted while its container runs: {show(old)}")
 
     def _no_storm(self) -> None:
-        """Managers that answer each other for ever must not look like progress."""
+        """Fail if the managers keep committing endlessly, which would otherwise look like progress."""
         second = int(asyncio.get_running_loop().time())
         self._storm = self._storm + 1 if second == self._second else 0
         self._second = second
@@ -130,7 +130,7 @@ class CheckedServer(MemoryServer):
 
 
 def _comparable(tables: Tables) -> object:
-    """The tables without the networks' own records, whose versions no node is told of."""
+    """Return the tables without the networks' own records, whose versions are not sent to nodes."""
     networks = {
         id: (table.members, table.services, table.node_addrs) for id, table in tables.networks.items()
     }
@@ -165,7 +165,7 @@ def _old(world: World, obj: Object) -> Object | None:
 
 
 class Manager:
-    """One manager: campaigns, leads, loses the lead, campaigns again."""
+    """One manager. It campaigns, leads, loses leadership, and campaigns again."""
 
     def __init__(self, name: str, cluster: SimCluster) -> None:
         self.name = name
@@ -173,7 +173,8 @@ class Manager:
         self.store = MemoryStore(cluster.server)
         self.store.latency = lambda: cluster.rng.uniform(0.0, 0.004)
         self.blind = 0.0
-        """Seconds for which it goes on leading after it lost the lead: a stopped process that wakes up."""
+        """The seconds for which it keeps acting as the leader after losing leadership, like a paused process that
+        resumes."""
         self.controller: Controller | None = None
         self.dispatcher: Dispatcher | None = None
 
@@ -220,7 +221,7 @@ class Manager:
         await asyncio.sleep(self.blind)
 
     async def _copy_volumes(self, controller: Controller) -> None:
-        """What the volume mover does, with copies that take their time and need both nodes."""
+        """Simulate the volume mover, with copies that take time and need both nodes."""
         await controller.loaded.wait()
         cluster = self._cluster
         while True:
@@ -237,14 +238,14 @@ class Manager:
                 await controller.submit(lambda tx, volume=volume, done=done: noted(tx, volume, done))
 
     async def _watch(self, controller: Controller, dispatcher: Dispatcher) -> None:
-        """Serve once the state is read: what a manager's wiring waits for, too."""
+        """Start serving once the state is loaded, as a real manager does."""
         await controller.submit(lambda tx: None)
         self.controller, self.dispatcher = controller, dispatcher
         await dispatcher.watch_heartbeats()
 
 
 class SimCluster:
-    """Everything there is in one history."""
+    """All parts of one simulated cluster."""
 
     def __init__(self, seed: int, nodes: int = 4, managers: int = 3) -> None:
         self.rng = random.Random(seed)
@@ -280,7 +281,7 @@ class SimCluster:
             self.error = error
 
     def raise_errors(self) -> None:
-        """Raise what went wrong anywhere since the history began."""
+        """Raise any error that has occurred since the history began."""
         if self.server.violation is not None:
             raise self.server.violation
         if self.error is not None:
@@ -300,7 +301,7 @@ class SimCluster:
         await end(self._running)
 
     async def add_node(self) -> str:
-        """A machine joins: its record is made, as the CA does, then its agent registers."""
+        """Add a machine: create its node record, as the CA does, and then let its agent register."""
         self._node_count += 1
         id = f"n{self._node_count}"
         description = NodeDescription(
@@ -319,7 +320,7 @@ class SimCluster:
         return id
 
     def leader(self) -> Dispatcher | None:
-        """The dispatcher of the manager that the store says leads."""
+        """Return the dispatcher of the manager that is the leader according to the store."""
         for manager in self.managers:
             if manager.name == self.server.leader:
                 return manager.dispatcher
@@ -330,7 +331,7 @@ class SimCluster:
         return any(manager.dispatcher is dispatcher for manager in self.managers)
 
     async def submit(self, mutation: Mutation[T]) -> T | None:
-        """A user's request to the leader; None when it was refused or nobody answered."""
+        """Send a user's request to the leader. Returns None if it was refused or not answered."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + SUBMIT_TIMEOUT
         while loop.time() < deadline and self.server.violation is None and self.error is None:
@@ -364,8 +365,8 @@ class SimCluster:
                 agent.start()
 
     def check_nothing_left(self) -> None:
-        """A leader that starts now finds nothing to decide: the plan over everything is empty. And the nodes
-        hold the tables that it would tell them."""
+        """Check that a new leader would have nothing to do, and that the nodes hold the tables that it would send
+        them."""
         state = State(SeededIds(1))
         listing = self.server.read(None)
         state.load(listing.objects, listing.revision)

@@ -11,7 +11,7 @@ from tests.sim.invariants import MOVED_LABEL, Violated, World, requested_node, s
 
 @dataclass(slots=True)
 class Disks:
-    """Where each volume was written to last."""
+    """Tracks the nodes on which each volume was last written."""
 
     world: Callable[[], World]
     running: Callable[[], Mapping[str, Iterable[Task]]]
@@ -19,10 +19,11 @@ class Disks:
     written: dict[str, set[str]] = field(default_factory=dict[str, "set[str]"])
     """The nodes that have the newest data."""
     heard: dict[str, str] = field(default_factory=dict[str, str])
-    """What people said last of where each volume is."""
+    """The node that a user last assigned each volume to."""
 
     def start(self, task: Task, node_id: str) -> None:
-        """A container starts: with the data that its volumes hold, and with nobody who writes to them in its place."""
+        """Check that a starting container has its volumes' newest data, and that no other task writes to them in its
+        place."""
         volumes = {volume.spec.name: volume for volume in self.world().volumes.values()}
         for mount in task.spec.container.mounts:
             name = volume_name(task, mount)
@@ -32,9 +33,10 @@ class Disks:
             self._listen(volume)
             known = self.world().tasks.get(task.id)
             if MOVED_LABEL in volume.spec.labels and (known is None or not wanted(known)):
-                continue  # somebody said where the volume is while the task was on its way to another node
+                continue  # a user reassigned the volume while the task was being started on another node
             if requested_node(volume) == "" and not volume.node_id:
-                continue  # on any node until it has a home again: where it was placed before
+                # the task may run on any node, including its previous one, until the volume has a home again
+                continue
             newest = self.written.get(name, {node_id})
             if node_id not in newest and not task.slot_volumes:
                 raise Violated(
@@ -44,7 +46,7 @@ class Disks:
             self._alone(task, node_id)
 
     def copied(self, name: str, source: str, target: str) -> None:
-        """The last pass of a copy has come whole: nobody may write to the volume meanwhile."""
+        """Record that the last pass of a copy has completed, and check that no task was writing to the volume."""
         for task in self.running().get(source, ()):
             if task.slot and any(volume_name(task, mount) == name for mount in task.spec.container.mounts):
                 raise Violated(f"{show(task)} has the volume {name} while the last of it is copied")
@@ -55,7 +57,7 @@ class Disks:
             self.written.setdefault(name, {source}).add(target)
 
     def _listen(self, volume: Volume) -> None:
-        """Take a person's word for which node has the volume, whatever was written elsewhere."""
+        """Accept a user's choice of the volume's node, regardless of what was written elsewhere."""
         name, said = volume.spec.name, volume.spec.labels.get(MOVED_LABEL, "")
         if said != self.heard.get(name, ""):
             self.heard[name] = said

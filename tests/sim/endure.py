@@ -1,9 +1,10 @@
 """The phase of lasting faults: dead, drained and paused nodes stay that way, and everything that is possible without
 them must happen in time.
 
-Nothing may wait for what cannot come. So with the trouble still there what was removed is gone, every update has got as
-far as it can, each slot has its task and each job its completions wherever a node takes them, what depends on them has
-started, and every command that waits has ended: done where all is well, else with a reason.
+Nothing may wait for something that cannot happen. So while the faults persist, removed objects must be gone, and every
+update must have progressed as far as it can. Each slot must have its task, and each job its completions, wherever a
+node can run them, and their dependents must have started. Every waiting command must have ended: successfully if all is
+healthy, and otherwise with a reason.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from tests.sim.invariants import (
 )
 
 PATIENCE = 1600.0
-"""Virtual seconds in which a cluster with dead nodes must get as far as it can."""
+"""The virtual seconds within which a cluster with dead nodes must progress as far as it can."""
 LOOK = 11.0
 REQUESTS: tuple[faults.Step, ...] = (
     faults.deploy,
@@ -74,7 +75,7 @@ def die(sim: SimCluster, node_id: str) -> None:
 
 
 async def endure(sim: SimCluster) -> None:
-    """Some nodes die for long, users go on with their requests, and each of those has to come to an end."""
+    """Kill some nodes for a long time while users keep sending requests, and check that each request finishes."""
     nodes = sorted(sim.agents)
     for node_id in sim.rng.sample(nodes, min(sim.rng.choice((0, 1, 1, 2)), len(nodes) - 1)):
         die(sim, node_id)
@@ -108,10 +109,11 @@ class Commands:
     sim: SimCluster
     patience: dict[str, ProgressDeadline] = field(default_factory=dict[str, ProgressDeadline])
     ended: dict[str, str] = field(default_factory=dict[str, str])
-    """How, by service."""
+    """How each service's command ended."""
 
     def look(self) -> None:
-        """Let them look. Raises Violated while one waits still, or does not see that all is well."""
+        """Let each command check its service. Raises Violated if one is still waiting, or fails although the service is
+        healthy."""
         world, now = self.sim.server.world, self.sim.clock.now()
         known = Known(world.nodes, world.services)
         by_service = world.by_service()
@@ -131,7 +133,7 @@ class Commands:
 
 
 def _target(service: Service, world: World) -> int:
-    """How many tasks a service of the modes that stay up is to have now."""
+    """Return the number of tasks that a replicated or global service should have now."""
     if service.spec.mode.kind == "replicated":
         return service.replicas
     constraints = service.spec.task.placement.constraints
@@ -139,7 +141,7 @@ def _target(service: Service, world: World) -> int:
 
 
 def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool:
-    """Whether a service runs just as its spec says on all nodes that take part."""
+    """Return whether a service runs exactly as its spec says, on all participating nodes."""
     if service.spec.mode.kind.endswith("job") or service.spec.depends_on or service.pending_delete:
         return False
     if service.update_status is not None and service.update_status.state != "completed":
@@ -148,7 +150,7 @@ def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool
     if service.spec.mode.kind == "global":
         if any(_paused(t, world) and not running(t) and not _left(t, service, world) for t in up):
             return False  # it is on its way there
-        up = [task for task in up if not _paused(task, world)]  # what is there stays as it is
+        up = [task for task in up if not _paused(task, world)]  # tasks on a paused node stay unchanged
     return (
         len(up) == _target(service, world)
         and all(running(t) and (good_node(world, t.node_id) or _paused(t, world)) for t in up)
@@ -163,7 +165,7 @@ def _paused(task: Task, world: World) -> bool:
 
 
 def check_possible(world: World) -> None:
-    """Whatever does not need a dead node has happened."""
+    """Check that everything that does not need a dead node has happened."""
     by_service = world.by_service()
     for network in world.networks.values():
         used = any(n.target == network.id for s in world.services.values() for n in s.spec.task.networks)
@@ -194,7 +196,7 @@ def _lasts(service: Service) -> bool:
 
 
 def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
-    """Its update has ended, or waits for a service that is not there."""
+    """Check that the service's update has ended, or waits for a missing dependency."""
     name, status = service.spec.name, service.update_status
     if not _may_start(service, world):
         return
@@ -214,7 +216,7 @@ def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
 
 
 def _there(service: Service, tasks: Sequence[Task], world: World) -> None:
-    """Each slot has a task that runs, or one that says why no node takes it."""
+    """Check that each slot has a running task, or a pending task with a reason."""
     status, restart = service.update_status, service.spec.task.restart
     paused = status is not None and "paused" in status.state
     if paused or restart.condition != "any" or restart.max_attempts or not _may_start(service, world):
@@ -237,12 +239,12 @@ def _there(service: Service, tasks: Sequence[Task], world: World) -> None:
 
 
 def _left(task: Task, service: Service, world: World) -> bool:
-    """Whether the task is of a former spec, on a node that takes none of the present one in its place."""
+    """Return whether the task has an old spec, and its node cannot run a replacement with the current spec."""
     return _paused(task, world) and task.spec.container != service.spec.task.container
 
 
 def _may_start(service: Service, world: World) -> bool:
-    """Whether all that it depends on is plainly there: present tasks that run, or a job that has done its work."""
+    """Return whether all dependencies are clearly met: by running tasks of the current spec, or by a completed job."""
     return all(_met(dependency, world) for dependency in service.spec.depends_on)
 
 
@@ -268,7 +270,7 @@ def _met(dependency: Dependency, world: World) -> bool:
 
 
 def _replaceable(task: Task, service: Service, world: World) -> bool:
-    """Whether the task is of a former spec, and one of the present spec would do in its place."""
+    """Return whether the task has an old spec, and a task of the current spec could replace it."""
     if not live(task) or not running(task) or task.spec.container == service.spec.task.container:
         return False
     had, wants = task.spec.resources.reservations, service.spec.task.resources.reservations

@@ -84,7 +84,7 @@ def _mode(rng: random.Random) -> ServiceMode:
 
 
 def random_spec(rng: random.Random, name: str, networks: list[str]) -> ServiceSpec:
-    """A service that somebody might deploy."""
+    """Return a random, plausible service spec."""
     mode = _mode(rng)
     job = mode.kind.endswith("job")
     image = (
@@ -285,7 +285,7 @@ async def network(sim: SimCluster) -> None:
 
 
 async def remove_stack(sim: SimCluster) -> None:
-    """A network and all services on it, in one breath."""
+    """Remove a network and all services on it, in one request."""
     ids = _networks(sim)
     if not ids:
         return
@@ -328,7 +328,7 @@ async def label(sim: SimCluster) -> None:
 
 
 async def move_volume(sim: SimCluster) -> None:
-    """A person says that a slot's data is on another node now."""
+    """A user assigns a slot's volume to another node."""
     volumes = sorted(sim.server.world.volumes.values(), key=lambda volume: volume.spec.name)
     if not volumes:
         await deploy(sim)
@@ -408,7 +408,7 @@ async def kill_container(sim: SimCluster) -> None:
 
 
 async def depose(sim: SimCluster) -> None:
-    """The leader loses its lease; it may go on for a while before it notices."""
+    """The leader loses its lease. It may continue for a while before it notices."""
     name = sim.server.leader
     manager = next((m for m in sim.managers if m.name == name), None)
     if manager is None:
@@ -488,7 +488,7 @@ STEPS: tuple[tuple[int, Step], ...] = (
 
 
 def settled(sim: SimCluster) -> bool:
-    """Whether every wanted task has got where it can get, as far as tasks tell."""
+    """Return whether every desired task has progressed as far as it can, judging only by the tasks."""
     return all(
         t.status.state == TaskState.RUNNING or t.status.state > TaskState.RUNNING
         for t in sim.server.world.tasks.values()

@@ -16,24 +16,25 @@ from tests.sim.invariants import Violated, check_converged
 
 STEPS_PER_HISTORY = 25
 PATIENCE = 900.0
-"""Virtual seconds in which a cluster without faults must get where it should be."""
+"""The virtual seconds within which a cluster without faults must converge."""
 LOOK = 17.0
-"""Virtual seconds between two looks; no multiple of it is a minute, or each look could meet a cron job as it starts."""
+"""The virtual seconds between two checks. It does not divide a minute, or every check could coincide with the start of
+a cron job."""
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What came of a history."""
+    """The result of a history."""
 
     seed: int
     commits: int = 0
     seconds: float = 0.0
-    """Virtual."""
+    """The duration in virtual seconds."""
     error: BaseException | None = None
     log: list[str] = field(default_factory=list[str])
 
     def story(self) -> str:
-        """What happened, for a person: the log and the violation."""
+        """Return the log and the violation, for a developer to read."""
         lines = [f"seed {self.seed}: replay with `python -m tests.sim --seed {self.seed}`", *self.log]
         return "\n".join([*lines, f"{type(self.error).__name__}: {self.error}"])
 
@@ -71,7 +72,7 @@ async def _history(outcome: Outcome, steps: int) -> None:
 
 
 async def _converge(sim: SimCluster) -> None:
-    """The faults end, all nodes are active again: everything must settle, and stay so."""
+    """End the faults, reactivate all nodes, and check that the cluster converges and stays converged."""
     await asyncio.sleep(1.0)
     sim.calm()
     sim.say("the faults end")

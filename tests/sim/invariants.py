@@ -1,7 +1,7 @@
-"""What must hold after every commit, whoever made it and whatever went wrong: checked against the objects.
+"""The invariants that must hold for the stored objects after every commit, whatever the faults.
 
-The checks are written from the promises, not from the code: they share nothing with the reconcilers but the
-words of `pyswarm.objects` and `pyswarm.specs`.
+The checks are written from the documented guarantees, not from the code. They share only the types in `pyswarm.objects`
+and `pyswarm.specs` with the reconcilers.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from pyswarm.specs import update_config
 from pyswarm.validation.constraints import node_matches
 
 STOP_TIMEOUT = 60.0
-"""Seconds after which a successor may start though its predecessor has not said that it stopped."""
+"""The seconds after which a replacement may start although its predecessor has not been reported as stopped."""
 
 MOVED_LABEL = "moved"
 """A volume label: the node that a user last assigned it to (empty for any node), then `@` and the time."""
@@ -40,7 +40,7 @@ class Violated(AssertionError):
 
 @dataclass(slots=True)
 class World:
-    """The objects of one moment."""
+    """A snapshot of all objects."""
 
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])
     services: dict[str, Service] = field(default_factory=dict[str, Service])
@@ -109,7 +109,8 @@ def good_node(world: World, id: str) -> bool:
 
 
 def require(condition: bool, message: str, *tasks: Task) -> None:
-    """Messages name tasks by `{}`: to show them takes longer than most checks."""
+    """Raise Violated unless the condition holds. Messages use `{}` for tasks, because formatting them takes longer than
+    most checks."""
     if not condition:
         raise Violated(message.format(*map(show, tasks)) if tasks else message)
 
@@ -273,7 +274,7 @@ def _own_volumes(task: Task, world: World) -> dict[str, str]:
 
 
 def _placed_by_its_volumes(old: Task | None, new: Task, before: World, after: World) -> None:
-    """A slot's task starts where the slot's volumes are, or where they are from then on."""
+    """A slot's task starts on the node that has the slot's volumes, or that becomes their home node."""
     if not new.slot_volumes or not _newly_assigned(old, new):
         return
     now = _own_volumes(new, after)
@@ -418,9 +419,9 @@ def _nothing_twice(world: World) -> None:
 
 
 def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]) -> None:
-    """An update takes a running task away only in its turn: at most `parallelism` slots are without one by
-    its doing, and with start-first never before the successor runs. One that it has given up waiting for takes its
-    predecessor's place later, too."""
+    """An update stops a running task only in its turn. At most `parallelism` slots lack a running task because of the
+    update, and with start-first none does before its successor runs. A successor that the update has stopped waiting
+    for still replaces its predecessor later."""
     struck: dict[str, list[Task]] = defaultdict(list)
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not live(old) or not running(old):
@@ -494,8 +495,8 @@ def _successor_is_prepared(old: Task, mates: list[Task]) -> None:
 def _no_stop_without_successor(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
 ) -> None:
-    """An update does not stop what runs for a successor that no node would take. (A task whose volume is moving, or was
-    reassigned by a user, stops for that reason.)"""
+    """An update does not stop a running task if no node could run its successor. (A task may still stop because its
+    volume is moving, or was reassigned by a user.)"""
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not (live(old) and running(old)):
             continue
@@ -522,8 +523,8 @@ def _no_stop_without_successor(
 
 
 def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world: World, now: float) -> None:
-    """A task does not start while a task of its slot that was told to stop may still run, unless that one
-    has had its time."""
+    """A task does not start while a stopping task of its slot may still be running, unless that task's stop has timed
+    out."""
     started = new.desired_state in (TaskState.RUNNING, TaskState.COMPLETE)
     if not started or (old is not None and old.desired_state >= TaskState.RUNNING) or not live(new):
         return
@@ -539,7 +540,7 @@ def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world
 
 
 def _completed_with_reason(old: Service, new: Service, tasks: list[Task]) -> None:
-    """An update that met more failures than it may does not end as completed."""
+    """An update with more failures than it allows does not end as completed."""
     before, status = old.update_status, new.update_status
     if status is None or status.state != "completed" or before is None or before.state != "updating":
         return
@@ -566,7 +567,7 @@ def _completed_with_reason(old: Service, new: Service, tasks: list[Task]) -> Non
 
 
 def _dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], after: World) -> None:
-    """No task starts before what it depends on is there."""
+    """No task starts before its dependencies are met."""
     for old, new in changed.values():
         if not isinstance(new, Task) or new.desired_state not in (TaskState.RUNNING, TaskState.COMPLETE):
             continue
@@ -580,7 +581,7 @@ def _dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], af
                 continue
             if other.spec.mode.kind == "replicated" and not other.replicas:
                 continue
-            # What was there may end in the same commit.
+            # A dependency that was met may end in the same commit.
             were = [old for old, _ in changed.values() if isinstance(old, Task)]
             mates = [t for t in (*after.tasks.values(), *were) if t.service_id == other.id]
             if dep.condition == "service_completed_successfully":
@@ -602,7 +603,7 @@ def _started(task: Task) -> bool:
 
 
 def check_converged(world: World) -> None:
-    """With the faults over and time passed: exactly what was asked for, and nothing else."""
+    """Check that, some time after the faults have ended, the cluster runs exactly what was requested."""
     by_service = world.by_service()
     for task in world.tasks.values():
         require(
@@ -626,7 +627,7 @@ def check_converged(world: World) -> None:
 
 
 def _may_hang(service: Service) -> bool:
-    """Whether an update of it may go on for longer than a history waits."""
+    """Return whether the service's update may take longer than a history waits."""
     return bool(service.spec.depends_on) or not service.spec.task.container.image.startswith(("ok", "slow"))
 
 

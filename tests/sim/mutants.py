@@ -1,7 +1,7 @@
 """`python -m tests.sim.mutants`: plausible bugs, one by one, and whether the simulation finds each.
 
-A bug is patched into the running code, never into the files. Each is found when some history of the first
-`--seeds` fails; a bug that survives means that an invariant, or a kind of trouble, is missing.
+A bug is patched into the running code, never into the files. It counts as found if one of the first `--seeds` histories
+fails. A bug that survives means that an invariant or a kind of fault is missing.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def _both(*bugs: Bug) -> Bug:
 
 
 def _always(answer: object) -> Callable[..., object]:
-    """A function that answers the same, whatever it is asked."""
+    """Return a function that always returns the same value."""
 
     def function(*args: object, **kwargs: object) -> object:
         del args, kwargs
@@ -70,7 +70,7 @@ def _always(answer: object) -> Callable[..., object]:
 
 
 class _Unfenced(controller_module.Controller):
-    """A controller that forgets to prove that it leads."""
+    """A controller that does not check its leadership when it commits."""
 
     def __init__(
         self,
@@ -85,7 +85,7 @@ class _Unfenced(controller_module.Controller):
 
 
 class _VersionMatcher(up_to_date.Matcher):
-    """Takes every other version of a spec for another task."""
+    """Treats every new version of a spec as a change that replaces the task."""
 
     def clean(self, task: Task) -> bool:
         return task.spec_version == self.service.spec_version
@@ -200,8 +200,8 @@ RARE: dict[str, int] = {
     "a volume waits for the node that it was to move to": 15,
     "a returning node's healthy tasks are restarted": 45,
 }
-"""Bugs that few histories find, and the seed of one that did. It is played first; where the managers act otherwise by
-now, and it finds nothing any more, all the others are."""
+"""Bugs that few histories find, each with a seed that did. That seed is tried first. If it no longer finds the bug,
+because the managers have changed, all other seeds are tried."""
 
 
 def hunt(name: str, seeds: Sequence[int]) -> Outcome | None:

@@ -17,7 +17,7 @@ CHUNK = 10
 
 
 class Pool:
-    """Processes that play. `with Pool() as pool: ...`"""
+    """A pool of processes that run simulations: `with Pool() as pool: ...`"""
 
     def __init__(self, jobs: int | None = None) -> None:
         context = multiprocessing.get_context("spawn")
@@ -36,12 +36,12 @@ class Pool:
         return self._executor.map(partial(_played, steps), seeds, chunksize=CHUNK)
 
     def hunt(self, names: Iterable[str], seeds: Sequence[int]) -> dict[str, Future[Outcome | None]]:
-        """For each bug what the first history said that found it; None for one that survives."""
+        """Return, for each bug, the error of the first history that found it, or None if the bug survives."""
         return {name: self._executor.submit(_hunted, name, seeds) for name in names}
 
 
 def _prepared() -> None:
-    """A history ends before its garbage matters: to look for it meanwhile takes a sixth of the time."""
+    """Turn off garbage collection, which would take a sixth of the time. A history ends before its garbage matters."""
     gc.freeze()
     gc.disable()
 
@@ -54,7 +54,7 @@ def _played(steps: int, seed: int) -> Outcome:
 
 
 def _hunted(name: str, seeds: Sequence[int]) -> Outcome | None:
-    gc.enable()  # a hunt may be hundreds of histories
+    gc.enable()  # the search for one bug may take hundreds of histories
     try:
         found = hunt(name, seeds)
     finally:

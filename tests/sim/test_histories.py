@@ -1,6 +1,6 @@
-"""Random histories of the simulated cluster, and the proof that they find bugs.
+"""Random histories of the simulated cluster, and a check that they find bugs.
 
-More of them: `python -m tests.sim --seeds 100000`, `python -m tests.sim.mutants`.
+To run more: `python -m tests.sim --seeds 100000`, `python -m tests.sim.mutants`.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from tests.sim.mutants import MUTANTS, hunt
 from tests.sim.pool import Pool
 
 HISTORIES = 1_000
-"""In CI, besides the few of the fast tests; `make sim` plays more."""
+"""The number of histories in CI, in addition to the few in the fast tests. `make sim` runs more."""
 HUNTS = 6
-"""Bugs that one test looks for: all at once take longer than a test may on a busy machine."""
+"""The number of bugs that one test searches for. All at once would exceed a test's time limit on a busy machine."""
 
 
 @pytest.mark.parametrize("first", range(0, 9, 3))
-def test_histories_keep_the_promises(first: int) -> None:
+def test_histories_keep_the_invariants(first: int) -> None:
     for seed in range(first, first + 3):
         outcome = play(seed)
         assert outcome.error is None, outcome.story()
@@ -47,7 +47,7 @@ def test_rare_histories(seed: int) -> None:
     assert outcome.error is None, f"{RARE[seed]}\n{outcome.story()}"
 
 
-def test_a_seed_is_one_history() -> None:
+def test_a_seed_determines_its_history() -> None:
     one, other = play(3), play(3)
     assert one.log == other.log
     assert (one.commits, one.seconds) == (other.commits, other.seconds)

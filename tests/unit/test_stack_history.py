@@ -169,7 +169,7 @@ def test_an_export_deploys_the_same_stack_without_revealing_its_secret(swarm, pr
     assert (tmp_path / "all/project/key.txt").stat().st_mode & 0o077 == 0
 
 
-def test_no_secret_value_leaks_into_the_stored_files(swarm, project, tmp_path, monkeypatch):
+def test_no_secret_leaks_into_the_stored_files(swarm, project, tmp_path, monkeypatch):
     (project / "shared.txt").write_text("value of two secrets")
     secrets = {"a": {"file": "shared.txt"}, "b": {"file": "shared.txt"}, "c": {"environment": "TOKEN"}}
     write(project, {"web": service(secrets=list(secrets), command="echo $$ESCAPED")}, secrets=secrets)
