@@ -49,6 +49,7 @@ from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
 from node_agent.sandbox.builds import SandboxedBuilds
+from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import Answers
@@ -213,7 +214,14 @@ class Agent:
                 self._paths.netns,
                 self._direct_images,
             ).handlers(),
-            SandboxedBuilds(self._paths, self._images, self._network, self._clock).handlers(),
+            SandboxedBuilds(
+                self._paths,
+                self._images,
+                self._network,
+                BuildCgroups(self._runtime.layout, self._paths.cgroup_parent, self._runtime.uses_systemd),
+                Limits(memory=self._description.resources.memory // 2),
+                self._clock,
+            ).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
             DockerCommands(self._paths.state, self._images, self._storage).handlers(),
             MachineCommands(

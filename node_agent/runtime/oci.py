@@ -85,8 +85,8 @@ class Conmon:
         self.layout: CgroupLayout = cgroups.detect()
         if driver == "auto":
             driver = "systemd" if self.layout.version == "v2" and cgroups.systemd_runs() else "cgroupfs"
-        self._systemd = driver == "systemd"
-        self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self._systemd)
+        self.uses_systemd = driver == "systemd"
+        self._runtimes = OciRuntimes(paths.run / "runc", runtime, runtimes or {}, systemd=self.uses_systemd)
         self._host = host.read()
         self._profiles = seccomp.Profiles(host.seccomp_machine())
         self._exits = paths.run / "exits"
@@ -101,7 +101,7 @@ class Conmon:
     @property
     def cgroup(self) -> str:
         """The cgroup version and driver for the node's description, such as `v1/cgroupfs`."""
-        return f"{self.layout.version}/{'systemd' if self._systemd else 'cgroupfs'}"
+        return f"{self.layout.version}/{'systemd' if self.uses_systemd else 'cgroupfs'}"
 
     def close(self) -> None:
         """Clear the cache and close all descriptors. Containers and their monitors keep running."""
@@ -129,7 +129,7 @@ class Conmon:
         bundle = build(
             launch,
             cgroup=self.layout,
-            systemd=self._systemd,
+            systemd=self.uses_systemd,
             host=replace(self._host, recursive_read_only=deep),
             devices=host.devices(device_paths(launch)),
         )
@@ -158,7 +158,7 @@ class Conmon:
         Record(
             runtime=runtime,
             cgroup=bundle.cgroup,
-            systemd=self._systemd,
+            systemd=self.uses_systemd,
             stdin_once=_stdin_once(spec),
             hooked=bool({"poststart", "poststop"} & set(bundle.config.get("hooks", ()))),
         ).save(directory)
@@ -177,7 +177,7 @@ class Conmon:
             terminal=spec.tty,
             stdin=spec.open_stdin,
             keeps_stdin=spec.open_stdin and not _stdin_once(spec),
-            systemd=self._systemd,
+            systemd=self.uses_systemd,
         )
         try:
             pid = await conmon.start(request, self._runtimes.environment)
@@ -222,7 +222,7 @@ class Conmon:
     def kill_command(self, task: Task) -> list[str]:
         """Return a command with which any process can kill the task's container. Raises Invalid."""
         runtime = self._runtimes.path(task.spec.runtime)
-        driver = ["--systemd-cgroup"] if self._systemd else []
+        driver = ["--systemd-cgroup"] if self.uses_systemd else []
         return [runtime, f"--root={self._runtimes.root}", *driver, "kill", "--all", task.id, "KILL"]
 
     async def pause(self, task_id: str, paused: bool) -> None:
@@ -320,8 +320,8 @@ class Conmon:
             return None
         record = Record.load(directory) or Record(
             runtime=self._runtimes.path(""),
-            cgroup=cgroups.container_path(self._paths.cgroup_parent, task_id, systemd=self._systemd),
-            systemd=self._systemd,
+            cgroup=cgroups.container_path(self._paths.cgroup_parent, task_id, systemd=self.uses_systemd),
+            systemd=self.uses_systemd,
         )
         container = self._containers.get(task_id)
         if container is None:
@@ -387,7 +387,7 @@ class Conmon:
         if self._making:
             return False
         parent = self._paths.cgroup_parent
-        if self._systemd:
+        if self.uses_systemd:
             return cgroups.stop_slice(self.layout, cgroups.slice_name(parent))
         return cgroups.remove(self.layout, f"/{parent.strip('/')}")
 

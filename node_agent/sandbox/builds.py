@@ -9,7 +9,7 @@ import os
 import shutil
 import sys
 from collections import defaultdict, deque
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
@@ -18,8 +18,12 @@ from node_agent.images.buildah import Images
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import jail, result
 from node_agent.sandbox.inside import CONTEXT, RESULT
+from node_agent.sandbox.limits import BuildCgroups, Limits, until_exceeded
+from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Identified
 from pyswarm.clock import Clock, RandomIds
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
@@ -40,34 +44,44 @@ _ENVIRONMENT = {
 
 
 class SandboxedBuilds:
-    def __init__(self, paths: Paths, images: Images, network: NetworkPort, clock: Clock) -> None:
+    def __init__(
+        self,
+        paths: Paths,
+        images: Images,
+        network: NetworkPort,
+        cgroups: BuildCgroups,
+        limits: Limits,
+        clock: Clock,
+    ) -> None:
         self._paths = paths
         self._directory = paths.state / "sandboxes"
         self._images = images
         self._network = network
+        self._cgroups = cgroups
+        self._limits = limits
         self._clock = clock
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     def handlers(self) -> Handlers:
         return on(BuildInSandbox, self._build)
 
-    async def _build(self, asked: BuildInSandbox, exchange: Exchange) -> Identified:
-        if not asked.owner.isalnum():
-            raise Invalid(f"{asked.owner!r} is not the id of a user")
+    async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Identified:
+        if not request.owner.isalnum():
+            raise Invalid(f"{request.owner!r} is not the id of a user")
         await self._delete_old()
-        directory = self._directory / asked.owner
-        async with self._locks[asked.owner]:
+        directory = self._directory / request.owner
+        async with self._locks[request.owner]:
             try:
                 await asyncio.to_thread(_prepare, directory)
-                if asked.context == "-":
+                if request.context == "-":
                     await exchange.save(directory / "work" / CONTEXT)
                     os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
-                await self._run(asked, directory, exchange.say)
+                await self._run(request, directory, exchange.say)
                 await asyncio.to_thread(result.copy_image, directory / "store" / RESULT, directory / RESULT)
                 (image,) = await self._images.load(directory / RESULT)
             finally:
                 await asyncio.to_thread(_clean, directory)
-        for tag in asked.tags:
+        for tag in request.tags:
             await self._images.tag(image, tag)
         return {"id": image.removeprefix("sha256:")}
 
@@ -76,7 +90,7 @@ class SandboxedBuilds:
             lock = self._locks[mark.parent.name]
             if not lock.locked() and mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
                 async with lock:
-                    await asyncio.to_thread(shutil.rmtree, mark.parent, ignore_errors=True)
+                    await asyncio.to_thread(remove_tree, mark.parent)
 
     @contextlib.asynccontextmanager
     async def _own_network(self, *, connected: bool) -> AsyncGenerator[str]:
@@ -91,34 +105,61 @@ class SandboxedBuilds:
             await self._network.detach(task.id)
             shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
 
-    async def _run(self, asked: BuildInSandbox, directory: Path, say: Callable[[str], None]) -> None:
-        """Run the build. No process of the sandbox is left when this returns."""
-        job = {"request": asked.arguments(), "access": asdict(self._images.access)}
-        async with self._own_network(connected=asked.network != "none") as network:
-            process = await asyncio.create_subprocess_exec(
-                *("nsenter", f"--net={self._paths.netns(network)}"),
+    async def _run(self, request: BuildInSandbox, directory: Path, say: Callable[[str], None]) -> None:
+        """Run the build within its limits. No process of the sandbox is left when this returns. Raises Invalid."""
+        job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
+        async with (
+            self._own_network(connected=request.network != "none") as build_id,
+            self._cgroups.create(build_id, self._limits) as in_cgroup,
+        ):
+            command = (
+                *in_cgroup,
+                *("setpriv", "--pdeathsig=KILL"),  # only the agent enforces the limits of time and disk space
+                *("nsenter", f"--net={self._paths.netns(build_id)}"),
                 *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
-                *(sys.executable, "-m", jail.__name__, directory, self._paths.task_run(network)),
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.PIPE,
-                env=_ENVIRONMENT,
-                cwd="/",
-                start_new_session=True,
+                *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),
             )
-            assert process.stdin is not None and process.stdout is not None and process.stderr is not None
-            errors: deque[str] = deque(maxlen=10)
-            try:
-                process.stdin.write(json.dumps(job).encode())
-                process.stdin.close()
-                await asyncio.gather(_lines(process.stdout, say), _lines(process.stderr, errors.append))
-                code = await process.wait()
-            finally:
-                with contextlib.suppress(ProcessLookupError):
-                    process.kill()
-                await process.wait()
-        if code:
-            raise Invalid("\n".join(errors) or "the build was killed")
+            watching = until_exceeded(self._limits, directory, self._clock)
+            async with run_concurrently(_execute(command, job, say), watching) as (build, exceeded):
+                await until_first(build, exceeded)
+            if build.cancelled():
+                await asyncio.to_thread(remove_tree, directory)
+                raise Invalid(f"the build was stopped and its cache deleted, because {exceeded.result()}")
+            if not (error := build.result()):
+                return
+            if self._cgroups.ran_out_of_memory(build_id):
+                error += (
+                    f"\nThe build ran out of memory: without the admin role, it may use half of the node's "
+                    f"({human.binary_size(self._limits.memory)})"
+                )
+            raise Invalid(error)
+
+
+async def _execute(command: Sequence[str], job: str, say: Callable[[str], None]) -> str:
+    """Run the sandbox with the job on its standard input. Return its error, or "" if it succeeded."""
+    process = await asyncio.create_subprocess_exec(
+        *command,
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+        env=_ENVIRONMENT,
+        cwd="/",
+        start_new_session=True,
+    )
+    assert process.stdin is not None and process.stdout is not None and process.stderr is not None
+    errors: deque[str] = deque(maxlen=10)
+    try:
+        process.stdin.write(job.encode())
+        process.stdin.close()
+        async with asyncio.TaskGroup() as readers:
+            readers.create_task(_lines(process.stdout, say))
+            readers.create_task(_lines(process.stderr, errors.append))
+        code = await process.wait()
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.communicate()  # the pipes close when the sandbox's processes have exited
+    return ("\n".join(errors) or "the build was killed") if code else ""
 
 
 async def _lines(stream: asyncio.StreamReader, take: Callable[[str], None]) -> None:
@@ -140,7 +181,7 @@ def _prepare(directory: Path) -> None:
 
 def _clean(directory: Path) -> None:
     """Delete the files of one build."""
-    shutil.rmtree(directory / "work", ignore_errors=True)
+    remove_tree(directory / "work")
     for path in (directory / RESULT, directory / "store" / RESULT):
         with contextlib.suppress(OSError):
             path.unlink()

@@ -82,7 +82,7 @@ def _enter_user_namespace(unshared: int, mapped: int) -> NoReturn:
 
 def main() -> int:
     os.umask(0o022)
-    Path("/proc/self/oom_score_adj").write_text("0")  # the agent's is lower
+    Path("/proc/self/oom_score_adj").write_text("1000")  # a node that runs out of memory kills builds first
     _change_root(Path(sys.argv[1]), Path(sys.argv[2]))
     (unshared, tell_unshared), (mapped, tell_mapped) = os.pipe(), os.pipe()
     if (child := os.fork()) == 0:

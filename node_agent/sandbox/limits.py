@@ -1,0 +1,115 @@
+"""Limits the memory, processes, disk space and time of a sandboxed build, so that it cannot take its node down."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from node_agent.runtime import cgroups, kernel_log
+from node_agent.runtime.cgroups import CgroupLayout
+from pyswarm.clock import Clock
+from pyswarm.docker import human
+
+_CONTROLLERS = ("memory", "pids", "cpu")
+_JOIN = 'while [ "$1" != -- ]; do echo $$ > "$1/cgroup.procs" || exit; shift; done; shift; exec "$@"'
+"""A shell script: joins the cgroup directories before `--`, then runs the command after it."""
+_POLL_PERIOD = 0.5
+_REMOVAL_ATTEMPTS = 100
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Limits:
+    """The limits of one build."""
+
+    memory: int
+    """In bytes. The build gets no swap."""
+    processes: int = 4096
+    """Including threads."""
+    seconds: float = 3600.0
+    disk_reserve: int = 1024**3
+    """The build is stopped when the disk has fewer bytes free. This is more than a node needs to accept new tasks."""
+
+
+@dataclass(frozen=True, slots=True)
+class BuildCgroups:
+    """Creates one cgroup per build, beside the containers' cgroups and with the same driver. A build therefore also
+    gets the CPU share of one container."""
+
+    layout: CgroupLayout
+    parent: str
+    systemd: bool
+
+    @contextlib.asynccontextmanager
+    async def create(self, build_id: str, limits: Limits) -> AsyncGenerator[Sequence[str]]:
+        """Yield the prefix that runs a command in a new cgroup with these limits."""
+        if self.systemd:
+            yield self._scope_command(build_id, limits)
+            return
+        try:
+            yield ("sh", "-c", _JOIN, "sh", *self._create_directories(build_id, limits), "--")
+        finally:
+            for _ in range(_REMOVAL_ATTEMPTS):  # killed processes take a moment to exit
+                if cgroups.remove(self.layout, self._path(build_id)):
+                    break
+                await asyncio.sleep(0.05)
+
+    def ran_out_of_memory(self, build_id: str) -> bool:
+        """Return whether the kernel killed one of the build's processes for lack of memory."""
+        path = self._path(build_id)
+        return kernel_log.oom_killed(path) if self.systemd else cgroups.oom_kills(self.layout, path) > 0
+
+    def _path(self, build_id: str) -> str:
+        return cgroups.container_path(self.parent, build_id, systemd=self.systemd)
+
+    def _scope_command(self, build_id: str, limits: Limits) -> Sequence[str]:
+        properties = (f"MemoryMax={limits.memory}", "MemorySwapMax=0", f"TasksMax={limits.processes}")
+        return (
+            *("systemd-run", "--scope", "--quiet", "--collect"),
+            f"--slice={cgroups.slice_name(self.parent)}",
+            f"--unit={Path(self._path(build_id)).name}",
+            *(f"--property={each}" for each in properties),
+            "--",
+        )
+
+    def _create_directories(self, build_id: str, limits: Limits) -> Sequence[str]:
+        """Create the cgroup, and return its directories. A controller that the kernel lacks sets no limit, as for
+        containers; `pyswarm doctor` reports that."""
+        path, unified = self._path(build_id), self.layout.version == "v2"
+        directories = {
+            name: Path(self.layout.directory(path, name)) for name in _CONTROLLERS if self.layout.has(name)
+        }
+        for controller, directory in directories.items():
+            directory.mkdir(parents=True, exist_ok=True)
+            for parent in reversed(directory.parents) if unified else ():
+                with contextlib.suppress(FileNotFoundError):  # above the hierarchy, or no such controller
+                    _write(parent / "cgroup.subtree_control", f"+{controller}")
+        memory = (
+            {"max": limits.memory, "swap.max": 0}
+            if unified
+            else {"limit_in_bytes": limits.memory, "memsw.limit_in_bytes": limits.memory}
+        )
+        for controller, settings in (("memory", memory), ("pids", {"max": limits.processes})):
+            for name, value in settings.items() if controller in directories else ():
+                with contextlib.suppress(FileNotFoundError):
+                    _write(directories[controller] / f"{controller}.{name}", str(value))
+        return [*dict.fromkeys(map(str, directories.values()))]
+
+
+def _write(path: Path, text: str) -> None:
+    """Write to an existing file."""
+    with path.open("r+") as file:
+        file.write(text)
+
+
+async def until_exceeded(limits: Limits, directory: Path, clock: Clock) -> str:
+    """Wait until the build has used up its time or the disk of `directory` is nearly full, and return that reason."""
+    end = clock.monotonic() + limits.seconds
+    while clock.monotonic() < end:
+        if shutil.disk_usage(directory).free < limits.disk_reserve:
+            return f"the node's disk has less than {human.binary_size(limits.disk_reserve)} free"
+        await asyncio.sleep(_POLL_PERIOD)
+    return f"it took longer than {limits.seconds / 60:g} minutes"

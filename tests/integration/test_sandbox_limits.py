@@ -1,0 +1,106 @@
+"""A sandboxed build that exceeds a limit fails with the reason, and leaves no process or cgroup behind."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import tarfile
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any, cast
+
+import pytest
+
+from node_agent.commands.exchange import Exchange
+from node_agent.images.buildah import Images
+from node_agent.interfaces import Paths
+from node_agent.runtime import cgroups
+from node_agent.sandbox.builds import SandboxedBuilds
+from node_agent.sandbox.limits import BuildCgroups, Limits
+from node_agent.storage import mounts
+from pyswarm.api import NodeCommand
+from pyswarm.api.node_commands import BuildInSandbox
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Invalid
+from pyswarm.objects import Task
+from tests.integration.image_lab import *  # noqa: F403  fixtures
+from tests.integration.image_lab import BUSYBOX, Lab
+
+pytestmark = pytest.mark.root
+
+MEMORY = 400 * 1024**2
+
+
+class EmptyNetwork:
+    """Gives each build a network namespace without interfaces."""
+
+    def __init__(self, paths: Paths) -> None:
+        self._paths = paths
+
+    async def attach(self, task: Task) -> None:
+        files, namespace = self._paths.task_run(task.id), self._paths.netns(task.id)
+        for path in (files / "hosts", files / "resolv.conf", namespace):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch()
+        process = await asyncio.create_subprocess_exec("unshare", f"--net={namespace}", "true")
+        assert await process.wait() == 0
+
+    async def detach(self, task_id: str) -> None:
+        mounts.unmount(self._paths.netns(task_id))
+
+
+async def no_more_input() -> AsyncIterator[NodeCommand]:
+    return
+    yield
+
+
+async def failure_of(lab: Lab, images: Images, script: str, limits: Limits) -> str:
+    """Return the output and the error of a build whose only step is a shell script."""
+    (lab.context / "Dockerfile").write_text(
+        f'FROM scratch\nCOPY busybox /\nSHELL ["/busybox", "sh", "-c"]\nRUN {script}\n'
+    )
+    context = io.BytesIO()
+    with tarfile.open(fileobj=context, mode="w") as archive:
+        archive.add(BUSYBOX, "busybox")
+        archive.add(lab.context / "Dockerfile", "Dockerfile")
+    layout, parent = cgroups.detect(), f"/{lab.directory.name}"
+    network = cast("Any", EmptyNetwork(lab.paths))
+    lab.paths.state.mkdir(exist_ok=True)
+    builds = SandboxedBuilds(
+        lab.paths, images, network, BuildCgroups(layout, parent, systemd=False), limits, SystemClock()
+    )
+    exchange = Exchange(NodeCommand(data=context.getvalue(), eof=True), no_more_input())
+    request = BuildInSandbox(context="-", owner="ci")
+    build = asyncio.ensure_future(builds.handlers()[BuildInSandbox](request, exchange))
+    try:
+        output = [reply.text async for reply in exchange.replies(build)]
+        assert isinstance(build.exception(), Invalid)
+        assert not [path for top in layout.directories(parent) for path in Path(top).glob("*/")]
+    finally:
+        assert cgroups.remove(layout, parent)
+    return "\n".join([*output, str(build.exception())])
+
+
+async def test_a_build_that_needs_too_much_memory_is_killed(lab: Lab, images: Images) -> None:
+    script = "/busybox dd if=/dev/zero of=/dev/null bs=500M count=1"
+    assert "ran out of memory" in await failure_of(lab, images, script, Limits(memory=MEMORY))
+
+
+async def test_a_build_cannot_start_too_many_processes(lab: Lab, images: Images) -> None:
+    script = "for each in $(/busybox seq 400); do /busybox sleep 100 & done"
+    assert "can't fork" in await failure_of(lab, images, script, Limits(memory=MEMORY, processes=300))
+
+
+@pytest.mark.parametrize(
+    ("limits", "reason"),
+    [
+        (Limits(memory=MEMORY, seconds=1.5), "it took longer than"),
+        (Limits(memory=MEMORY, disk_reserve=1024**5), "the node's disk has less than"),
+    ],
+    ids=["time", "disk"],
+)
+async def test_a_build_is_stopped_and_its_cache_deleted(
+    lab: Lab, images: Images, limits: Limits, reason: str
+) -> None:
+    assert reason in await failure_of(lab, images, "/busybox sleep 1000", limits)
+    assert not [*(lab.paths.state / "sandboxes").iterdir()]
