@@ -116,7 +116,8 @@ install_program() {
     must mv "$work"/pyswarm-*.whl $home
     wheel=$(echo $home/pyswarm-*.whl)
     pip+=(--only-binary :all: --find-links "$work" --constraint "$work/constraints.txt")
-    if ! "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
+    # This attempt uses only the wheels that were sent, whatever the machine's pip.conf says.
+    if ! PIP_CONFIG_FILE=/dev/null "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
         step "Downloading the Python packages for this machine's Python and architecture"
         must "${pip[@]}" --retries 2 "$wheel"
     fi
