@@ -49,7 +49,7 @@ class App:
     run_dir: Path = Path(DEFAULT_RUN_DIR)
     clock: Clock = field(default_factory=_clock)
     endpoint: Endpoint | None = None
-    """The remote end of the latest connection; None for this machine's manager."""
+    """The remote address used by the latest connection, or None if it went to this machine's manager."""
 
     @property
     def socket(self) -> Path:
@@ -78,8 +78,10 @@ class App:
 
     @contextlib.asynccontextmanager
     async def connection(self, *, at_once: bool = False) -> AsyncGenerator[Client]:
-        """Connect to the manager selected by the options, the environment or the current context. For `at_once`, see
-        `Client.local`."""
+        """Connect to the manager selected by the options, the environment or the current context.
+
+        With `at_once`, a local connection makes blocking calls and needs no event loop (see `Client.local`).
+        """
         if self.is_local:
             async with self._local(at_once) as client:
                 yield client
@@ -149,14 +151,17 @@ class App:
         return f"this node's manager is not running: {_manager_error(config)}"
 
     def run(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """Run `work` with a connection, in a new event loop."""
+        """Connect to the manager and run the coroutine function `work` with the client, in a new event loop."""
         import asyncio
 
         return asyncio.run(self._with_client(work))
 
     def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """Run read-only `work` that makes only sequential unary calls. Without TLS this needs no event loop, which
-        takes longer to start than the manager takes to answer."""
+        """Run the read-only coroutine function `work`, which must make only sequential unary RPCs.
+
+        A connection without TLS then needs no event loop, which would take longer to start than the manager
+        takes to answer.
+        """
         from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
         try:
@@ -183,21 +188,24 @@ def _connection_error(error: Unreachable, target: str) -> Unavailable:
             "context export`). Otherwise the connection is being intercepted"
         )
     return Unavailable(
-        f"cannot connect to a manager at {address}: check that it is running and that the port is open ({error})"
+        f"cannot connect to a manager at {address}: check that it is running and that the port is open "
+        f"({error})"
     )
 
 
 def connected(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """Turn a coroutine of (client, options...) into a click callback."""
+    """Decorate an async command function so that click can call it, with a connected client as its first
+    argument.
+    """
     return _callback(command, App.run)
 
 
 def read_only(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """Like `connected`, for a command that changes nothing. See `App.run_at_once`."""
+    """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_at_once`)."""
     return _callback(command, App.run_at_once)
 
 
@@ -213,7 +221,7 @@ def _callback(
 
 
 def current_app() -> App:
-    """Return the App of the running command."""
+    """Return the `App` object, which holds the global options of the running command."""
     app = click.get_current_context().find_object(App)
     assert app is not None, "the root command creates the App"
     return app
@@ -277,7 +285,7 @@ def _manager_error(config: NodeConfig) -> str:
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
     _, _, text = "".join(lines).partition(" error ")
     log = daemons.log_location(config, "manager")
-    return text or f"it is still starting or was stopped. Try again in a moment, and check {log}"
+    return text or f"it is still starting, or it was stopped. Try again in a moment, and check {log}"
 
 
 def _check_disk(state: Path) -> None:

@@ -1,6 +1,8 @@
-"""What a context has learned about its cluster: the managers to fail over to, and how to log in to nodes.
+"""Caches what a context has learned about its cluster: the managers to fail over to, and the nodes' SSH
+addresses.
 
-It is kept in `nodes.json` in the context's directory, and can be deleted at any time."""
+The cache is `nodes.json` in the context's directory, and can be deleted at any time.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +22,9 @@ class KnownNodes:
     managers: tuple[str, ...] = ()
     """`host:port` or `ssh://...` of each manager."""
     logins: Mapping[str, str] = field(default_factory=dict[str, str])
-    """By node id: an `ssh://` address at which the node has been reached."""
+    """Maps a node's id to an `ssh://` address at which the node has been reached."""
     preferred: str = ""
-    """The `ssh://` address that answered last."""
+    """The `ssh://` address of the manager that answered most recently."""
 
 
 def load(context: str) -> KnownNodes:
@@ -34,7 +36,10 @@ def load(context: str) -> KnownNodes:
 
 
 def save(context: str, known: KnownNodes) -> None:
-    """Replace the file atomically. A context in a read-only directory works without it."""
+    """Write the context's `nodes.json` atomically.
+
+    A write error is ignored, because the context works without the file.
+    """
     path = context_store.directory(context) / context_store.KNOWN_NODES
     fresh = path.with_suffix(f".{os.getpid()}")
     with contextlib.suppress(OSError):

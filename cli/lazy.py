@@ -86,8 +86,9 @@ class LazyGroup(click.Group):
         meant: Mapping[str, str] | None = None,
         **kwargs: Any,
     ) -> None:
-        """`aliases` are additional command names that `--help` does not list (`down` for `rm`, `run` for `container
-        run`). `meant` maps an unknown command name to the command to suggest."""
+        """Create the group. `aliases` are additional command names that `--help` does not list (`down` for
+        `rm`, `run` for `container run`). `meant` maps an unknown command name to the command to suggest.
+        """
         self.meant: Mapping[str, str] = meant or {}
         super().__init__(*args, **kwargs)
         self.entries: Mapping[str, Entry] = entries or {}

@@ -90,7 +90,9 @@ _ALIASES = {
         *("cp", "diff", "export", "port", "rename", "wait"),
     )
 }
-"""Docker's top-level container commands. Those that pyswarm does not support fail with the reason."""
+"""Docker's top-level container commands, such as `run`. The ones that pyswarm does not support fail with an
+explanation.
+"""
 _MEANT = {
     "deploy": "stack deploy",
     "up": "compose up",
@@ -110,7 +112,7 @@ _MEANT = {
     "rollback": "service rollback",
     "drain": "node update",
 }
-"""Maps commands that users are likely to try to the command to suggest."""
+"""Maps names that are not commands, but that users are likely to try, to the command to suggest instead."""
 _LEVELS = ("debug", "info", "warning", "error", "fatal")
 
 
@@ -190,7 +192,8 @@ def run(args: Sequence[str], obj: object = None) -> int:
         click.echo("", err=True)
         return 130
     except BrokenPipeError:
-        # The reader of our output went away; keep the interpreter from complaining when it flushes.
+        # The output pipe was closed by its reader. Redirect stdout, so that Python does not print an error
+        # when it flushes at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
     except Exception as error:

@@ -18,12 +18,15 @@ if TYPE_CHECKING:
 
 GRACE_PERIOD = 10.0
 PATIENCE = 60.0
-"""Seconds that a container may take beyond its stop grace period. By then a working node has killed it."""
+"""Seconds to wait for a container to stop beyond its stop grace period. By then a working node has killed it.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """The objects that remain of a stack, or of some of its services."""
+    """The services, tasks and networks that still exist while a stack, or some of its services, is being
+    removed.
+    """
 
     services: tuple[str, ...]
     tasks: tuple[Task, ...]
@@ -56,7 +59,9 @@ async def until_gone(
         if left.names != before:
             before, changed = left.names, now
         if timeout is not None and now - began >= timeout:
-            raise Conflict(f"stack {stack} is not removed after {timeout:g} s; still present: {left.names}")
+            raise Conflict(
+                f"stack {stack} has not been removed after {timeout:g} s; still present: {left.names}"
+            )
         if timeout is None and now - changed >= _stop_timeout(left.tasks):
             raise Conflict(
                 f"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "

@@ -1,8 +1,11 @@
-"""Declares each mapping of a Compose file once, for both validation and typed access.
+"""Declares each mapping of a Compose file (a service, a port, ...) once, for both validation and typed
+access.
 
-An attribute of a `Part` is a shape, which defines the accepted syntax and the value's type. Wrappers add further
-properties, such as a default: `given(TEXT, "tcp")`. `Part.shape` parses the file. Calling the class creates a value of
-a pydantic model (`model`), which is built lazily because importing pydantic takes longer than reading a file."""
+A mapping is declared as a subclass of `Part`. Each of its attributes is a `Shape`, which defines the accepted
+syntax and the value's type. Wrapper functions add further properties, such as a default: `given(TEXT,
+"tcp")`. `Part.shape` parses the mapping in a file. Calling the subclass creates an instance of a pydantic
+model (see `model`), which is built lazily because importing pydantic takes longer than reading a file.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +24,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = TypeVar("P", bound="Part")
 NATURAL = object()
-"""Marks the natural default of a shape's type: "", 0, an empty list, or a part with its own defaults."""
+"""Stands for the default that follows from an attribute's type: "", 0, an empty list, or a nested mapping
+with its own defaults.
+"""
 
 
 class Attribute:
-    """A shape together with an attribute's other properties."""
+    """One key of a Compose mapping: its accepted syntax (a `Shape`), its default, and whether it is required."""
 
     __slots__ = ("default", "key", "optional", "required", "shape")
 
@@ -36,12 +41,14 @@ class Attribute:
         self.optional = False
         """Whether the typed value may be None."""
         self.key = ""
-        """The key in the file, or "" if it equals the attribute's name."""
+        """The attribute's key in the Compose file, or "" if the key equals the attribute's Python name."""
 
 
 def _attribute(shape: Any, **said: object) -> Any:
-    """Return a copy of the attribute with these properties set. Typed `Any` because type checkers treat an attribute as
-    a shape."""
+    """Return a copy of an attribute declaration with the given properties set.
+
+    The return type is `Any` because type checkers must see the result as a `Shape`.
+    """
     made = Attribute(shape)
     if isinstance(shape, Attribute):
         said = {name: getattr(shape, name) for name in Attribute.__slots__} | said
@@ -66,17 +73,19 @@ def need(shape: Shape[T]) -> Shape[T]:
 
 
 def called(key: str, shape: Shape[T]) -> Shape[T]:
-    """Give the attribute a different key in the file."""
+    """Declare that the attribute is written as `key` in a Compose file, rather than under its Python name."""
     return _attribute(shape, key=key)
 
 
 def of(part: type[P]) -> Shape[P]:
-    """Return the shape of the mapping that `part` describes."""
+    """Return the `Shape` (the parser and validator) of the Compose mapping that the class `part` declares."""
     return part.shape
 
 
 class Part:
-    """Base class for declaring a mapping of a Compose file."""
+    """Base class for declaring the keys of one mapping of a Compose file, such as a service or a health
+    check.
+    """
 
     shape: ClassVar[Obj[Any]] = Obj({})
 
@@ -88,8 +97,11 @@ class Part:
         open_ended: bool = False,
         deprecated: Mapping[str, str] | None = None,
     ) -> None:
-        """Build the subclass's shape. The arguments are those of `Obj`. Every name in the class that does not start
-        with `_` is an attribute."""
+        """Build the `Shape` that parses the mapping which a subclass declares.
+
+        The keyword arguments are passed to `compose.shapes.Obj`. Every name in the subclass that does not
+        start with `_` is a key of the mapping.
+        """
         fields = dict(cls.shape.fields)
         required: list[str] = []
         for name, each in vars(cls).items():
@@ -116,7 +128,10 @@ class Part:
 
     @property
     def extensions(self) -> dict[str, Any]:
-        """Return the `x-` keys. Implemented by the pydantic values (see `_base`)."""
+        """Return the mapping's extension fields (`x-*`).
+
+        The generated pydantic models implement this method (see `_base`).
+        """
         raise NotImplementedError
 
 
@@ -136,7 +151,7 @@ PLAIN: Mapping[type[Shape[Any]], type] = {
 
 @cache
 def model(part: type[Part]) -> type[BaseModel]:
-    """Build the pydantic model of a part."""
+    """Build the pydantic model class for the Compose mapping that `part` declares."""
     from pydantic import Field, create_model
 
     fields: dict[str, Any] = {}
@@ -156,7 +171,7 @@ def _base() -> type[BaseModel]:
 
         @property
         def extensions(self) -> dict[str, Any]:
-            """Return the `x-` keys."""
+            """Return the mapping's extension fields, whose keys start with `x-`."""
             return dict(self.model_extra or {})
 
     return Value
@@ -169,8 +184,10 @@ def _default(attribute: Attribute, kind: Any) -> dict[str, Any]:
 
 
 def _kind(shape: Shape[Any]) -> Any:
-    """Return the pydantic type of a shape's canonical value. Calling the type without arguments gives the default
-    value."""
+    """Return the Python type that pydantic uses for the values that `shape` parses.
+
+    Calling the type without arguments gives the default value.
+    """
     from pydantic import BeforeValidator
 
     if type(shape) in PLAIN:

@@ -17,13 +17,14 @@ class Build:
     """An image to build before the stack is deployed."""
 
     service: str
-    """The service's short name."""
+    """The service's name in the Compose file, without the stack's prefix."""
     image: str
     """The tag that the service runs."""
     context: str
     """Absolute directory, or the URL of a git repository or archive."""
     dockerfile: str = "Dockerfile"
-    """Relative to the context, or absolute; "" when `dockerfile_inline` is set."""
+    """The Dockerfile's path, absolute or relative to the build context; "" when `dockerfile_inline` is set.
+    """
     dockerfile_inline: str = ""
     args: Mapping[str, str]
     target: str = ""
@@ -36,7 +37,7 @@ class Build:
     network: str = ""
     shm_size: int = 0
     extra_hosts: tuple[str, ...] = ()
-    """`name:address`, as buildah's --add-host takes them."""
+    """Additional /etc/hosts entries as `name:address`, the format of buildah's --add-host."""
     additional_contexts: Mapping[str, str]
     secrets: Mapping[str, bytes]
     """Build secrets by id."""
@@ -54,7 +55,10 @@ def image_name(stack: str, service: str) -> str:
 
 
 def in_order(builds: Sequence[Build]) -> list[Build]:
-    """Return one build per image, each after its bases and with `bases` cleared."""
+    """Return one build per image, sorted so that base images are built first.
+
+    The results have an empty `bases`.
+    """
     found: dict[str, Build] = {}
 
     def take(build: Build) -> None:
@@ -97,7 +101,8 @@ class Builds:
                 bases.append(base)
             elif kind == "service":
                 self._report.error(
-                    f'service "{other}" has no "build" that can run before this one',
+                    f'service "{other}" cannot be a build context: it has no "build" section, or its build '
+                    "depends on this build",
                     *self._project.place("services", name, "build", "additional_contexts", key),
                 )
         return contexts, tuple(bases)
@@ -115,7 +120,10 @@ class Builds:
             at = self._project.position("services", name, "build", "secrets")
             if self._project.secrets[mount.source].external:
                 self._report.error(
-                    "a build cannot use an external secret: its data stays in the cluster", path, at
+                    "a build cannot use an external secret, because its data never leaves the cluster: "
+                    'define the secret with "file" or "environment"',
+                    path,
+                    at,
                 )
             elif content.missing:
                 self._report.error(content.missing, path, at)

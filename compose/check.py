@@ -10,7 +10,10 @@ from compose.tree import Node, below, child_path, mapping, sequence
 
 
 def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
-    """Report every inconsistency. `disabled` holds the services that no active profile enables."""
+    """Add an error to `report` for each undefined reference or contradictory setting in a project.
+
+    `disabled` holds the services that no active profile enables.
+    """
     _Checker(root, report, disabled).run()
 
 
@@ -285,8 +288,9 @@ class _Checker:
                 self._report.error(f"{names} cannot be used together", path, node.key_position(said[1]))
 
     def _external(self, kind: str, entries: Mapping[str, Node]) -> None:
-        """Report settings on external resources, which are not created here. Like Docker Compose, treat them as errors
-        only for volumes."""
+        """Report creation settings, such as `driver`, on networks, volumes, secrets or configs marked
+        `external`. As in Docker Compose, they are errors for volumes and warnings for the other kinds.
+        """
         for name, node in entries.items():
             external = node.get("external")
             if external is None or external.value is not True:

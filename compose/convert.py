@@ -157,7 +157,9 @@ class _Converter:
         )
 
     def _aliases_from_links(self) -> dict[str, list[str]]:
-        """`links: [db:database]` gives the service db the alias database."""
+        """Collect the network aliases that `links` define: `links: [db:database]` gives the service db the
+        alias database.
+        """
         aliases: dict[str, list[str]] = {}
         for _, service in sorted(self._services.items()):
             for link in service.links:
@@ -169,7 +171,9 @@ class _Converter:
     # ---------------------------------------------------------------------------------- services
 
     def _as_run(self, spec: ServiceSpec) -> ServiceSpec:
-        """Add the label by which the managers distinguish a `compose up` service from a stack's."""
+        """Add the project label to the containers of a `compose up` service, so that the managers can tell it
+        from a service of `stack deploy`.
+        """
         if not self._one_machine:
             return spec
         return with_container(spec, labels={**spec.task.container.labels, PROJECT_LABEL: self._stack})
@@ -201,7 +205,8 @@ class _Converter:
             update=convert_fields.update(deploy.update_config, extra),
             rollback=convert_fields.update(deploy.rollback_config, None),
             endpoint=EndpointSpec(
-                mode=cast(Literal["vip", "dnsrr"], deploy.endpoint_mode or "vip"),  # the schema's enum
+                # Validated against the schema's enum.
+                mode=cast(Literal["vip", "dnsrr"], deploy.endpoint_mode or "vip"),
                 ports=self._ports(name, service, deploy),
             ),
             depends_on=tuple(
@@ -248,8 +253,11 @@ class _Converter:
     def _restart(
         self, name: str, service: model.Service, deploy: model.Deploy, mode: ServiceMode, extra: model.Pyswarm
     ) -> RestartPolicy:
-        """Return the restart policy: `deploy.restart_policy`, else `restart`, else Swarm's default. Jobs, and one-shot
-        services that others wait for, must not run again after they succeed."""
+        """Return the restart policy: `deploy.restart_policy`, else `restart`, else Swarm's default.
+
+        Jobs, and one-shot services whose completion other services wait for, must not run again after they
+        succeed.
+        """
         job = mode.kind.endswith("-job")
         once = job or name in self._awaited
         said = deploy.restart_policy
@@ -344,8 +352,9 @@ class _Converter:
         )
 
     def _namespace(self, name: str, key: str, value: str) -> str:
-        """Resolve a shared namespace to the full name of the service that owns it. Both services then run on one
-        node."""
+        """Resolve a namespace setting such as `pid: service:db` to the full name of the service that owns the
+        namespace. Both services then run on one node.
+        """
         kind, _, other = value.partition(":")
         if kind not in ("service", "container"):
             return value
@@ -381,7 +390,9 @@ class _Converter:
         return ""
 
     def _networks_of(self, name: str) -> dict[str, model.ServiceNetwork | None]:
-        """Return the networks that a service attaches to itself, rather than through a shared namespace."""
+        """Return the networks that a service joins directly, rather than by sharing another service's network
+        namespace.
+        """
         service = self._services[name]
         if service.network_mode in OWN_NETWORKS or service.network_mode.startswith(JOINING):
             return {}
@@ -397,7 +408,8 @@ class _Converter:
             fixed = tuple(part for part in (said.ipv4_address, said.ipv6_address) if part)
             if fixed and not convert_fields.single(service):
                 self._report.warn(
-                    f"address {fixed[0]} can be given to one task only: the others wait for it",
+                    f"the static address {fixed[0]} can be used by only one task at a time: the service's "
+                    "other tasks wait until the address is free",
                     *self._at(name, "networks", key),
                 )
             names = [*said.aliases, name, *self._link_aliases.get(name, ())]
@@ -427,7 +439,8 @@ class _Converter:
             return tuple(found)
         if not found or not convert_fields.single(service):
             self._report.warn(
-                "ignored: it applies only to a single-task service on one of the stack's networks",
+                '"mac_address" is ignored: it applies only to a service with a single task on one of the '
+                "stack's networks",
                 *self._at(name, "mac_address"),
             )
             return tuple(found)
@@ -453,7 +466,10 @@ class _Converter:
             place, at = self._at(name, "ports", index)
             if deploy.endpoint_mode == "dnsrr" and port.mode == "ingress":
                 self._report.error(
-                    "endpoint_mode dnsrr has no address to publish on: use mode: host", place, at
+                    "endpoint_mode dnsrr has no virtual IP, so its ports cannot use the routing mesh: "
+                    "publish them with mode: host",
+                    place,
+                    at,
                 )
             for published in convert_fields.published(port.published):
                 ports.append(convert_fields.port(port, published))
@@ -476,7 +492,9 @@ class _Converter:
             )
 
     def _own_network(self, service: model.Service) -> str:
-        """Return `host` or `none` if the service is not on a cluster network, and "" otherwise."""
+        """Return `host` or `none` if the service uses that network mode, and "" if it joins the cluster's
+        networks.
+        """
         if service.network_mode in OWN_NETWORKS:
             return service.network_mode
         external = [self._project.networks[key] for key in service.networks]
@@ -615,7 +633,7 @@ class _Converter:
             driver = "overlay"
         if network.ipam.driver not in ("", "default"):
             self._report.warn(
-                "has no effect: the managers allocate the addresses",
+                "a custom IPAM driver has no effect: the managers allocate the addresses",
                 *self._project.place("networks", key, "ipam", "driver"),
             )
         return NetworkSpec(
@@ -663,7 +681,7 @@ class _Converter:
                     key, VolumeSpec(name="each", driver=driver), self._project, self._report
                 )
                 spec_validation.check_templated_volume(key, volume.pyswarm, self._project, self._report)
-                continue  # one volume per task: nodes create them from the mounts
+                continue  # a templated name means one volume per task, which each node creates from the mount
             labels = {**volume.labels, **self._labels}
             made[key] = convert_fields.volume(volume.pyswarm, name, labels, driver)
             spec_validation.check_volume(key, made[key], self._project, self._report)
@@ -703,7 +721,9 @@ class _Converter:
                     self._report.warn(f"skipped because no service uses it: {content.missing}", path, at)
                 continue
             if len(content.data) > limit:
-                self._report.error(f"is {len(content.data)} bytes, above the limit of {limit}", path, at)
+                self._report.error(
+                    f"the data is {len(content.data)} bytes, above the limit of {limit}", path, at
+                )
             found.append((self._scoped(key, entry.name), entry, content.data))
         return sorted(found, key=lambda item: item[0])
 

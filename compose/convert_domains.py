@@ -11,23 +11,30 @@ from pyswarm.validation.domains import redirect_url, split_address
 
 
 def secrets_of(service: model.Service) -> Iterator[tuple[int, str, str]]:
-    """Yield the position, attribute and key of each secret that the service's domains name."""
+    """Yield each secret that the service's domains refer to, as (index of the domain, attribute, the secret's
+    key in the file).
+    """
     for index, domain in enumerate(service.pyswarm.domains if service.pyswarm is not None else ()):
         named = {"certificate": domain.certificate, "key": domain.key, "basic_auth": domain.basic_auth}
         yield from ((index, attribute, key) for attribute, key in named.items() if key)
 
 
 def route(domain: model.Domain, service: model.Service, secret_name: Callable[[str], str]) -> Route:
-    """Convert one entry. `secret_name` returns the cluster's name for a secret of the file."""
+    """Convert one entry of `x-pyswarm.domains` to a route.
+
+    `secret_name` maps a secret's key in the Compose file to its name in the cluster.
+    """
     host, path = split_address(domain.host, domain.path)
     return Route(
         host=host,
         path=path,
         port=domain.port or _exposed(service),
-        protocol=cast(Literal["http", "h2c"], domain.protocol or "http"),  # the schema's enum
+        # Validated against the schema's enum.
+        protocol=cast(Literal["http", "h2c"], domain.protocol or "http"),
         strip_prefix=domain.strip_prefix,
         redirect=redirect_url(domain.redirect),
-        tls=cast(TlsMode, domain.tls or ("secret" if domain.certificate else "auto")),  # likewise
+        # Validated against the schema's enum.
+        tls=cast(TlsMode, domain.tls or ("secret" if domain.certificate else "auto")),
         https_redirect=domain.https_redirect,
         certificate=domain.certificate,
         key=domain.key,

@@ -45,8 +45,10 @@ def single(service: model.Service) -> bool:
 
 
 def published(text: str) -> range:
-    """Return the ports that `published` stands for, where 0 lets the managers choose. As in `docker stack deploy`,
-    every port of a range forwards to the same container port."""
+    """Expand a port's `published` value into host ports, where 0 lets the managers choose one.
+
+    As in `docker stack deploy`, every port of a range forwards to the same container port.
+    """
     first, _, last = text.partition("-")
     return range(int(first or "0"), int(last or first or "0") + 1)
 

@@ -34,7 +34,9 @@ def specs_of(project: Project, stack: str) -> StackSpecs:
 
 
 def with_tag(spec: ServiceSpec) -> ServiceSpec:
-    """Add Docker's default tag to the image, so that it can be compared with its pinned form."""
+    """Add `:latest` to a service's image if it has no tag, so that it can be compared with the image pinned
+    to a digest.
+    """
     return with_container(spec, image=tagged(spec.task.container.image))
 
 
@@ -67,15 +69,17 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         raise Invalid("\n".join((str(error), *problems))) from None
     if not answer.keeps_revisions and _needs_revisions(request):
         problems.append(
-            "--atomic, pre_deploy and the placeholders of exported secrets need pyswarm 0.3.0 on the managers: "
-            "run `pyswarm upgrade` first"
+            "--atomic, x-pyswarm.pre_deploy and secret placeholders from an exported stack need pyswarm "
+            "0.3.0 on the managers: run `pyswarm upgrade` first"
         )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
 
 
 def _needs_revisions(request: DeployRequest) -> bool:
-    """Return whether a manager that keeps no revisions would silently do something else than the request asks."""
+    """Return whether the deploy uses features that managers older than 0.3.0 would silently ignore: --atomic,
+    `pre_deploy` or secret placeholders.
+    """
     kept = any(each.data.startswith(KEPT_SECRET) for each in request.secrets)
     return kept or request.release.atomic or any(each.pre_deploy for each in request.services)
 
@@ -100,8 +104,10 @@ async def planned(
     planner: Planner | None = None,
     request: DeployRequest | None = None,
 ) -> Planned:
-    """Plan what the deploy would change, from a dry run of `request` (by default that of a plain deploy). Images are
-    resolved as the deploy resolves them. Raises Invalid for a dependency cycle."""
+    """Plan what a deploy would change, by asking the managers for a dry run of `request` (default: a plain
+    deploy of `specs`). Image tags are resolved to digests as in a real deploy. Raises Invalid for a
+    dependency cycle.
+    """
     request = request or request_of(specs)
     versions: Versions = {}
     answer, refused = DeployResponse(), ""

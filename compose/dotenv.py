@@ -20,7 +20,7 @@ _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v
 
 
 def nothing(_name: str) -> str | None:
-    """Look up a variable in an empty environment."""
+    """Return None for every variable name: the lookup function of an empty environment."""
     return None
 
 
@@ -110,7 +110,10 @@ class _Parser:
         return self._text.count("\n", 0, at) + 1
 
     def _to_statement(self) -> bool:
-        """Skip blank lines and comments. Returns False at the end of the file."""
+        """Advance to the next statement, skipping blank lines and comments.
+
+        Returns False at the end of the file.
+        """
         text = self._text
         while self._at < len(text):
             if text[self._at].isspace():
@@ -123,7 +126,7 @@ class _Parser:
         return False
 
     def _name(self) -> tuple[str, bool]:
-        """Parse the statement's name, and return it with whether it is a bare name without a value."""
+        """Parse a variable's name. Returns the name, and whether it stands alone without `=value`."""
         text = self._text
         export = _EXPORT.match(text, self._at)
         if export is not None:

@@ -94,7 +94,9 @@ def refusal(message: str, position: Position = NOWHERE) -> ComposeErrors:
 
 
 MOST_PROBLEMS = 200
-"""Maximum number of problems reported. Nobody reads more, and hostile input must not cause unbounded work."""
+"""Maximum number of problems that are reported. More would not help the user, and hostile input must not
+cause unbounded work.
+"""
 
 
 class Report:
@@ -106,7 +108,7 @@ class Report:
         self.templates = False
         """Whether variables were left uninterpolated, so that values containing one cannot be validated yet."""
         self.passed_over = 0
-        """Number of problems that do not affect the rest of the file, namely unknown keys."""
+        """Number of recorded errors that do not prevent loading the rest of the file, namely unknown keys."""
         self._seen: set[tuple[str, Position, str]] = set()
         self._lost: set[Position] = set()
 
@@ -125,12 +127,14 @@ class Report:
         self.problems.append(Problem(message, path, position, related))
 
     def lose(self, message: str, path: str, position: Position) -> None:
-        """Record an error that leaves no value, and suppress follow-up errors at its position."""
+        """Record an error for a value that could not be parsed at all, and suppress follow-up errors at its
+        position.
+        """
         self.error(message, path, position)
         self._lost.add(position)
 
     def pass_over(self, message: str, path: str, position: Position) -> None:
-        """Record an error that does not affect the rest of the file."""
+        """Record an error, such as an unknown key, that does not prevent loading the rest of the file."""
         before = len(self.problems)
         self.error(message, path, position)
         self.passed_over += len(self.problems) - before
@@ -145,12 +149,16 @@ class Report:
 
     @property
     def full(self) -> bool:
-        """Return whether the error limit is reached, in which case suggestions need not be computed."""
+        """Return whether the maximum number of errors has been recorded, so that callers can skip computing
+        "did you mean" hints.
+        """
         return len(self.problems) >= MOST_PROBLEMS
 
     def mistaken(self, depth: int) -> frozenset[str]:
-        """Return the first `depth` components of each path that has an error, so that callers can skip follow-up errors
-        there."""
+        """Return the paths that already have an error, cut to `depth` components (`services.web` for 2).
+
+        Callers use them to skip follow-up errors.
+        """
         return frozenset(".".join(problem.path.split(".")[:depth]) for problem in self.problems)
 
     def check(self) -> None:
@@ -175,7 +183,7 @@ def in_order(problems: Sequence[Problem]) -> list[Problem]:
 @functools.lru_cache(maxsize=1024)
 def near_miss(word: str, known: tuple[str, ...]) -> str:
     """Return ` (did you mean "environment"?)` for the closest known word, or "" if none is close."""
-    from difflib import get_close_matches  # only a file with mistakes pays for it
+    from difflib import get_close_matches  # imported lazily: only files with errors need it
 
     matches = get_close_matches(word, known, n=1, cutoff=0.6)
     if not matches and len(word) > 2:

@@ -1,4 +1,6 @@
-"""Shapes for values with several notations, such as a list of names or a mapping, or a short and a long syntax."""
+"""Parsers (`Shape` objects) for Compose values that have several notations, such as a list or a mapping, or a
+short and a long syntax.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +63,7 @@ TARGET_PORT = Custom("a port number", read_target_port, Int())
 
 
 class Octal(Shape[int]):
-    """A file mode. The canonical form is its octal digits."""
+    """Parses a file mode such as 0440 into a string of octal digits."""
 
     expected = "a file mode such as 0440"
 
@@ -70,7 +72,7 @@ class Octal(Shape[int]):
 
 
 def _number_mode(node: Node, path: str, report: Report) -> Node:
-    """Read a tmpfs mode. The canonical form is the number, as Compose prints it."""
+    """Parse the `mode` of a tmpfs mount into a number, which is how Docker Compose prints it."""
     done = read_mode(node, path, report)
     return done.replaced(int(done.value, 8)) if isinstance(done.value, str) and done is not node else done
 
@@ -79,9 +81,11 @@ NUMBER_MODE = Custom("a file mode", _number_mode, Int())
 
 
 def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) -> Shape[dict[str, A]]:
-    """Return the shape of a list of names or a mapping from names to settings. The canonical form is the mapping.
+    """Return a parser for a value such as `depends_on`: a list of names, or a mapping from names to settings.
 
-    `default` holds the settings of a listed name (None for null)."""
+    The result is always the mapping. A name from the list form gets the settings in `default` (None for
+    null).
+    """
     long = MapOf(item, NAME, NAME_WHAT)
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -107,7 +111,7 @@ def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) 
 
 
 def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
-    """Return the shape of a mapping whose missing keys get these defaults."""
+    """Return a parser for a mapping that fills in `defaults` for missing keys."""
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = fields.read(node, path, report)
@@ -120,14 +124,17 @@ def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
 
 
 def _lift_ports(ports: list[dict[str, str | int]], at: Node) -> list[Node]:
-    """Convert ports to nodes, sharing the values that the ports of a range have in common."""
+    """Convert parsed ports to tree nodes at the position of `at`.
+
+    The ports of a range share the nodes of their common values.
+    """
     known = {value: lift(value, at) for value in ports[0].values()}
     entries = ({key: known.get(value) or lift(value, at) for key, value in port.items()} for port in ports)
     return [Node(each, at.pos, via=at.via) for each in entries]
 
 
 def ports(port: Shape[A]) -> Shape[list[A]]:
-    """Return the shape of a port list, in which one short-syntax entry may expand to many ports."""
+    """Return the parser for a service's `ports`, in which one short-syntax entry may expand to many ports."""
     long = with_defaults(port, {"mode": "ingress", "protocol": "tcp"})
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -160,7 +167,10 @@ _KINDS = ("bind", "tmpfs", "volume", "image")
 
 
 def mounts(mount: Shape[A]) -> Shape[list[A]]:
-    """Return the shape of a mount list. It warns about settings that belong to a different mount type."""
+    """Return the parser for a service's `volumes`.
+
+    It warns about settings that belong to a different mount type.
+    """
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = mount.read(node, path, report)
@@ -185,8 +195,10 @@ def devices(device: Shape[A]) -> Shape[list[A]]:
 
 
 def file_mounts(fields: Shape[A], directory: str = "") -> Shape[list[A]]:
-    """Return the shape of a service's secrets or configs. `directory` is the default directory of the target ("" for no
-    default)."""
+    """Return the parser for a service's `secrets` or `configs`.
+
+    `directory` is the default directory of the target ("" for no default).
+    """
 
     def finish(node: Node) -> Node:
         source = node.get("source")
@@ -239,7 +251,7 @@ def gpus(request: Shape[A]) -> Shape[list[A]]:
 
 
 def env_files(file: Shape[A]) -> Shape[list[A]]:
-    """Return the shape of `env_file`, whose canonical form is a list of mappings."""
+    """Return the parser for `env_file`, which converts every notation to a list of mappings."""
     long = with_defaults(file, {"required": True})
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -261,7 +273,7 @@ def env_files(file: Shape[A]) -> Shape[list[A]]:
 
 
 def _read_ssh(node: Node, path: str, report: Report) -> Node:
-    """Read SSH agents and keys into a list of `id` or `id=path`."""
+    """Parse `build.ssh` (SSH agents and keys) into a list of `id` or `id=path`."""
     value = node.value
     if isinstance(value, dict):
         read = MapOrList(None).read(node, path, report)
@@ -277,7 +289,7 @@ SSH = Custom("a list or a mapping", _read_ssh, ANY_STRINGS)
 
 
 def short_or(expected: str, key: str, fields: Shape[A]) -> Shape[A]:
-    """Return the shape of a mapping that may be abbreviated to the string value of its `key`."""
+    """Return a parser for a mapping that may be abbreviated to a string, which becomes the value of `key`."""
 
     def short(node: Node, _text: str, _path: str, _report: Report) -> Node:
         return Node({key: node}, node.pos, {key: node.pos}, node.tag)
@@ -302,7 +314,7 @@ PROVIDER_OPTIONS = Custom("a mapping", _provider_options, MapOf(ANY_STRINGS))
 
 
 def _read_dns(node: Node, path: str, report: Report) -> Node:
-    """Read name servers, dropping empty entries, which come from unset variables."""
+    """Parse `dns` into a list of name servers, dropping the empty entries that unset variables leave."""
     done = WORD_OR_LIST.read(node, path, report)
     if not isinstance(done.value, list):
         return done
@@ -333,7 +345,7 @@ FRACTION = Custom('a fraction such as 0.7 or "70%"', _fraction, Float())
 
 
 def external(open_ended: bool = False) -> Shape[bool]:
-    """Return the shape of `external`: a boolean, or the legacy form `{name: x}`."""
+    """Return the parser for `external`: a boolean, or the legacy form `{name: x}`."""
     old = Obj[Any]({"name": TEXT}, open_ended=open_ended)
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -343,8 +355,10 @@ def external(open_ended: bool = False) -> Shape[bool]:
 
 
 def maybe_external(fields: Shape[A], kind: str) -> Shape[A]:
-    """Return the shape of a network, volume, secret or config. The legacy `external: {name: x}` is split into two
-    keys."""
+    """Return the parser for a top-level network, volume, secret or config.
+
+    It converts the legacy `external: {name: x}` to `external: true` and `name: x`.
+    """
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = fields.read(node, path, report)

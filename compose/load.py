@@ -136,7 +136,10 @@ def _bad_name(name: str) -> str:
 
 
 def _beneath(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
-    """Return the service with these entries added to its mapping `key`. The service's own entries take precedence."""
+    """Return the service with `entries` added to its mapping `key`, such as `environment`.
+
+    The service's own entries take precedence.
+    """
     said = service.get(key) or Node({}, service.pos)
     return service.having({key: Node({**entries, **mapping(said)}, said.pos, said.keys)})
 
@@ -147,7 +150,9 @@ class _Layer:
     __slots__ = ("directory", "environment", "own")
 
     def __init__(self, directory: str, environment: Mapping[str, str], own: bool = False) -> None:
-        """`own` marks the project's own files, as opposed to included or extended ones."""
+        """Create the context. `own` is true for the project's own files, and false for included or extended
+        files.
+        """
         self.directory = directory
         self.environment = environment
         self.own = own
@@ -233,14 +238,19 @@ class _Loader:
         return default_contexts(drop_repeats(settle(root)), here), name
 
     def _one_of(self, trees: Iterable[Node]) -> Node | None:
-        """Merge the trees, each over the previous ones. Returns None if there are none."""
+        """Merge the parsed files in order, with later ones overriding earlier ones.
+
+        Returns None if the list is empty.
+        """
         root: Node | None = None
         for tree in trees:
             root = tree if root is None else merge_files(root, tree, self._report)
         return root
 
     def _found(self, path: str) -> str:
-        """Return the file system location of a path in a canonical tree."""
+        """Return the file system location of a path from a Compose file, which may be relative to the
+        project's directory.
+        """
         return path if self._passes.paths else absolute(path, self._directory, self._home)
 
     def _documents(self, path: str) -> list[Node]:
@@ -276,7 +286,7 @@ class _Loader:
                     self._report.error(_bad_name(node.value), "name", node.pos)
                 elif name != node.value:
                     self._report.warn(
-                        f'the project is called "{name}": {_bad_name(node.value)}', "name", node.pos
+                        f'the project name was changed to "{name}": {_bad_name(node.value)}', "name", node.pos
                     )
                 return name
         name = project_name(Path(self._directory).name)
@@ -285,7 +295,10 @@ class _Loader:
         return name
 
     def _file(self, document: Node, layer: _Layer, trail: Sequence[str]) -> Node:
-        """Run the per-file passes on one document. `trail` lists the files that led here, ending with this one."""
+        """Interpolate, validate and expand one YAML document, and resolve its paths, `extends` and `include`.
+
+        `trail` lists the chain of files that included this one, ending with this file.
+        """
         tree = self._expand(document, layer)
         tree = self._extends(tree, layer, trail[-1])
         return self._include(tree, layer, trail)
@@ -355,7 +368,9 @@ class _Loader:
             )
             return None
         if len(trail) >= 100:
-            self._report.error("the chain of extended services is longer than 100", place, extends.pos)
+            self._report.error(
+                'the chain of "extends" is longer than 100 services: shorten it', place, extends.pos
+            )
             return None
         base = self._extended_service(siblings, target.text(), inner, [*trail, step])
         if base is None:
@@ -363,7 +378,10 @@ class _Loader:
         return merge_service(base, service, child_path("services", name), self._report).without("extends")
 
     def _extended_file(self, path: str, layer: _Layer, asked: Node, place: str) -> Node | None:
-        """Return the canonical tree of a file with services to extend. Each file is read only once."""
+        """Load the file that `extends.file` names, and return its validated tree.
+
+        Each file is read only once.
+        """
         key = (path, id(layer.environment))
         if key in self._extended:
             return self._extended[key]
@@ -380,7 +398,11 @@ class _Loader:
     def _read_more(self, path: str, asked: Node, place: str) -> list[Node] | None:
         """Read the documents of a file that another file refers to. Returns None after a reported error."""
         if len(self._read) >= MAX_FILES:
-            self._report.error(f"more than {MAX_FILES} files belong to this project", place, asked.pos)
+            self._report.error(
+                f"the project has more than {MAX_FILES} files, counting included and extended ones",
+                place,
+                asked.pos,
+            )
             return None
         try:
             found = documents(read_file(path, asked.pos, self._disk), self._budget)
@@ -533,7 +555,10 @@ class _Loader:
 
     @contextmanager
     def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
-        """Report errors in an env or label file at their own line or, lacking one, where the file is referenced."""
+        """Report the errors from parsing an env or label file.
+
+        An error without a line number is reported where the Compose file refers to that file.
+        """
         try:
             yield
         except ComposeErrors as error:
@@ -543,7 +568,9 @@ class _Loader:
                 )
 
     def _profiles(self, root: Node, chosen: Sequence[str]) -> tuple[Node, dict[str, Node]]:
-        """Return the root with only the enabled services, and the services that no active profile enables."""
+        """Apply the profiles: return the project's tree with only the enabled services, and separately the
+        disabled services.
+        """
         if not chosen:
             chosen = [part.strip() for part in self._environment.get("COMPOSE_PROFILES", "").split(",")]
         services = root.get("services")

@@ -60,7 +60,9 @@ def replace(_base: Node, over: Node) -> Node:
 
 
 def unique(key: Key) -> Merge:
-    """Return a rule that appends lists, where an entry replaces an earlier one with the same key."""
+    """Return a merge rule that appends two lists, where a later entry replaces an earlier one with the same
+    key.
+    """
 
     def merge(base: Node, over: Node) -> Node:
         return over.replaced(without_repeats([*sequence(base), *sequence(over)], key))
@@ -83,7 +85,9 @@ def append(base: Node, over: Node) -> Node:
 
 
 def _merge_pools(base: Node, over: Node) -> Node:
-    """Keep the later file's address pools, each merged over the earlier pool with the same subnet."""
+    """Merge IPAM address pools: keep the later file's pools, each merged over the earlier file's pool with
+    the same subnet.
+    """
     known = {_subnet(item): mapping(item) for item in sequence(base)}
     merged = [item.replaced({**known.get(_subnet(item), {}), **mapping(item)}) for item in sequence(over)]
     return over.replaced(merged)

@@ -66,8 +66,9 @@ SPAN = maybe(Duration())
 
 
 class Dependency(Part):
-    """An entry of `depends_on`. Values that the long form omits are filled in after merging (see
-    `compose.normalize`)."""
+    """An entry of `depends_on`. Omitted values get their defaults after the files are merged (see
+    `compose.normalize`).
+    """
 
     condition = need(
         given(Enum("service_started", "service_healthy", "service_completed_successfully"), "service_started")
@@ -186,7 +187,10 @@ class Hook(Part):
 
 
 class PreStart(Hook, open_ended=True):
-    """A container that runs before the service's own. It accepts all container attributes of a service."""
+    """An entry of `pre_start`: a container that runs before the service's own.
+
+    It accepts all container attributes of a service.
+    """
 
     command = maybe(COMMAND)
     image = TEXT
@@ -377,7 +381,7 @@ class Schedule(Part, extensions=False):
 
 class AutoUpdate(Part, extensions=False):
     every = given(Duration(), 3600.0)
-    """The time between checks of the tag, at least `10s`."""
+    """How often the registry is checked for a new digest of the image's tag, at least `10s`."""
 
 
 class AutoscaleRule(Part, extensions=False):
@@ -394,14 +398,14 @@ class AutoscaleRule(Part, extensions=False):
     target = maybe(Float(low=0))
     """The target value of `metric` per task: bytes per second, or a number of processes for `pids`."""
     cooldown = given(Duration(), 300.0)
-    """Scaling down uses the highest replica count that was needed during this period."""
+    """Delays scaling down: the service keeps the highest replica count that was needed during this period."""
 
 
 class CanaryRule(Part, extensions=False):
     weight = given(FRACTION, 0.1)
     """The share of requests that the new version gets."""
     duration = called("for", given(Duration(), 300.0))
-    """How long the new version is tried before the update continues."""
+    """How long the canary runs before the update continues."""
     max_error_rate = given(FRACTION, 0.01)
     """The update is rolled back if a larger share of the new version's requests fails."""
 
@@ -414,7 +418,7 @@ class Domain(Part, extensions=False):
     port = Int(low=1)
     """The container's port. Default: the first of `expose`, of `ports`, or of the image's `EXPOSE`; otherwise 80."""
     protocol = Enum("http", "h2c")
-    """What the container speaks; gRPC needs `h2c`. Default: `http`."""
+    """The protocol that the container serves; gRPC needs `h2c`. Default: `http`."""
     strip_prefix = BOOL
     """Removes the path prefix from requests, and passes it in `X-Forwarded-Prefix`. Default: `false`."""
     redirect = TEXT
@@ -424,13 +428,14 @@ class Domain(Part, extensions=False):
     certificate = TEXT
     """The secret that holds your own certificate chain."""
     key = TEXT
-    """The secret that holds its private key. Default: the key is in `certificate`."""
+    """The secret that holds the certificate's private key. Default: the key is in the `certificate` secret.
+    """
     https_redirect = given(BOOL, True)
     """Redirects HTTP requests to HTTPS."""
     max_body_size = Size()
     """Refuses larger request bodies with 413, and those of unknown length with 411. Default: no limit."""
     timeout = SPAN
-    """How long the service may be silent before or during a response. Default: `1m`."""
+    """How long the proxy waits for data from the service, before or during a response. Default: `1m`."""
     request_headers = OPTIONS
     """Headers to set on requests. An empty value removes the header."""
     response_headers = OPTIONS
@@ -457,7 +462,9 @@ class Pyswarm(Part, extensions=False):
     volumes_per_slot = BOOL
     """Gives each replica its own volumes (`data.1`, `data.2`) and DNS name. Default: `false`."""
     volumes_move_after = SPAN
-    """How long a slot waits for its volumes' node before it starts elsewhere with empty volumes. Default: forever."""
+    """How long a replica waits for the unavailable node that holds its volumes, before it starts on another
+    node with empty volumes. Default: forever.
+    """
     rebalance = Enum("off", "gentle")
     """Whether healthy tasks move to nodes that join or return. Default: the cluster's setting."""
     placement_strategy = Enum("spread", "binpack")
@@ -478,7 +485,7 @@ class VolumeBackup(Part, extensions=False):
     secret = need(TEXT)
     """The secret that holds restic's environment variables, such as `RESTIC_PASSWORD`."""
     every = SPAN
-    """The time between backups, at least `1m`. Default: only on request."""
+    """The time between backups, at least `1m`. Default: backups are made only by `pyswarm volume backup`."""
     keep: Shape[dict[str, int]] = Obj({span: Int(low=1) for span in KEEP}, extensions=False)
     """How many backups to keep per period, such as `{daily: 7, weekly: 4}`. Default: all."""
 
@@ -487,15 +494,21 @@ class PyswarmVolume(Part, extensions=False):
     """pyswarm's extensions to a volume (`x-pyswarm`)."""
 
     per_node = maybe(BOOL)
-    """Whether each node has its own volume, instead of one volume with a home node. Default: depends on its use."""
+    """Whether each node has its own separate volume, instead of one node holding the only volume. Default:
+    depends on how services use the volume.
+    """
     copies = Int(low=1)
-    """The number of nodes that hold the data, including the home node. Default: `1`."""
+    """The number of nodes that hold the data: the home node, on which the services run, and its replicas.
+    Default: `1`.
+    """
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""
     before = maybe(COMMAND)
-    """Runs before each copy or backup, in a container that mounts the volume."""
+    """A command that runs before each copy or backup, in a container that mounts the volume."""
     after = maybe(COMMAND)
-    """Runs in that container after the snapshot is taken."""
+    """A command that runs after the snapshot for a copy or backup is taken, in the same container as
+    `before`.
+    """
     failover = SPAN
     """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
     backup = maybe(of(VolumeBackup))
@@ -665,7 +678,7 @@ class Volume(Part, nullable=True):
 
 
 class ConfigObject(Part):
-    """A top-level config."""
+    """An entry of the top-level `configs` section."""
 
     name = TEXT
     content = maybe(TEXT)
@@ -677,7 +690,7 @@ class ConfigObject(Part):
 
 
 class FileObject(ConfigObject):
-    """A top-level secret. It has all attributes of a config, plus a driver."""
+    """An entry of the top-level `secrets` section. It has all attributes of a config, plus a driver."""
 
     driver = TEXT
     driver_opts = OPTIONS

@@ -55,7 +55,9 @@ def _with_default(node: Node, key: str, value: str | bool | dict[str, Node]) -> 
 
 
 def _named(node: Node, project: str) -> Node:
-    """Give each entry its real name: the one that it sets, else its key if it is external, else `project_key`."""
+    """Set the `name` of each network, volume, secret or config: the name in the file, else its key if it is
+    external, else `PROJECT_KEY`.
+    """
     entries = dict(mapping(node))
     for key, child in entries.items():
         said, external = child.get("name"), child.get("external")
@@ -106,7 +108,9 @@ def default_contexts(root: Node, directory: str) -> Node:
 
 
 def _resolved(node: Node, environment: Mapping[str, str]) -> Node:
-    """Fill in variables without a value from the environment, if they are set there."""
+    """Fill in the variables that are listed without a value, taking their values from `environment` if they
+    are set there.
+    """
     bare = {name: child for name, child in mapping(node).items() if child.value is None}
     return node.having({name: child.replaced(environment.get(name)) for name, child in bare.items()})
 

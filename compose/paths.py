@@ -27,8 +27,12 @@ def is_remote(context: str) -> bool:
 
 
 class Resolver:
-    """Makes one file's paths absolute or, given a `project` directory, relative to that directory. In the latter case,
-    paths in the project's `own` files are unchanged."""
+    """Resolves the paths in one Compose file.
+
+    Paths become absolute or, if a `project` directory is given, relative to that directory. In the latter
+    case, the paths in the project's own files (`own`), as opposed to included or extended ones, are left
+    unchanged.
+    """
 
     def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:
         self._base = base
@@ -37,7 +41,7 @@ class Resolver:
         self._own = own
 
     def place(self, path: str) -> str:
-        """Resolve one path."""
+        """Resolve one path from the Compose file against the file's directory."""
         if self._project is None:
             return absolute(path, self._base, self._home)
         if self._own:

@@ -1,5 +1,7 @@
-"""Plans a deploy: compares the desired specs with the stack's current objects, and orders the changes in waves by
-dependency."""
+"""Plans a deploy: compares the desired specs with the stack's current objects, and orders the changes.
+
+The changes are grouped into waves. Each wave depends only on earlier waves.
+"""
 
 from __future__ import annotations
 
@@ -71,15 +73,18 @@ class StackState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Version:
-    """The version of a secret or config that a deploy would use, as reported by the managers, since only they can
-    compare the contents."""
+    """The stored secret or config that a deploy would use for one entry of the Compose file.
+
+    Secrets and configs are immutable, so changed content gets a new object, called a version. Only the
+    managers can compare the contents, so they report which version applies.
+    """
 
     name: str
     """Name of the object that services would refer to."""
     id: str = ""
     """The id of an existing object, or a provisional id for one that would be created."""
     stored: bool = False
-    """Whether it is a revision's, and so exists already."""
+    """Whether the version was recorded in an earlier revision of the stack, and therefore already exists."""
 
 
 Versions = Mapping[Key, Version]
@@ -108,7 +113,7 @@ class Change:
     spec: Spec | None = None
     """The spec to send, or None for a removal."""
     reason: str = ""
-    """Why it is replaced or kept."""
+    """The reason why the object is replaced or kept unchanged."""
     unknown: tuple[str, ...] = ()
     """Fields that could not be compared, because a secret's data never leaves the managers."""
 
@@ -125,7 +130,7 @@ class StackPlan:
 
     @property
     def empty(self) -> bool:
-        """Return whether there is nothing to do."""
+        """Return whether the plan contains no changes."""
         return all(change.action in ("unchanged", "keep") for change in self.changes)
 
     def counts(self) -> dict[Action, int]:
@@ -168,7 +173,9 @@ def plan_stack(
 
 
 def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
-    """Mark the unchanged `services` as updated, because the deploy would retry their failed tasks."""
+    """Return the plan with the unchanged `services` marked as updated, because the deploy would retry their
+    failed tasks.
+    """
 
     def marked(change: Change) -> Change:
         retried = change.kind == "service" and change.name in services
@@ -259,8 +266,9 @@ def _objects(current: StackState, kind: Kind) -> Sequence[Object]:
 def _removals(
     desired: StackSpecs, current: StackState, changes: Mapping[Key, Change]
 ) -> list[tuple[Change, ...]]:
-    """Return the removals of the stack's objects that are no longer desired: services first, then what they used.
-    Volumes hold data and are kept."""
+    """Plan the removal of the stack's objects that are no longer in the Compose file: services first, then
+    the objects that they used. Volumes are kept, because they hold data.
+    """
     found: list[tuple[Change, ...]] = []
     order: tuple[tuple[Kind, ...], ...] = (("service",), ("network", "secret", "config"))
     for kinds in order:
@@ -352,15 +360,22 @@ def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str
     if kind == "volume":
         if old.labels.get(STACK_LABEL) != spec.labels.get(STACK_LABEL):
             return replace(
-                base, action="keep", reason="it does not belong to the stack: set `external: true`"
+                base,
+                action="keep",
+                reason=("the existing volume does not belong to the stack: set `external: true`"),
             )
-        return replace(base, action="update", reason="applies to containers started from now on")
+        return replace(
+            base, action="update", reason=("the change applies only to containers started from now on")
+        )
     if all(change.path.startswith("labels") for change in fields):
         own = old.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
         return replace(base, action="update" if own or kind != "network" else "keep")
     reason = f"a {kind} is immutable, so a new one is created"
     if kind == "network":
-        reason = "a deploy refuses to change it: remove the services and the network first, or give it another name"
+        reason = (
+            "a deploy cannot change an existing network: remove the network and its services first, or "
+            "give it another name"
+        )
     return replace(base, action="replace", reason=reason)
 
 
@@ -555,7 +570,9 @@ def render_dot(plan: StackPlan) -> str:
 
 
 def render_graph(plan: StackPlan) -> str:
-    """Render the dependency graph as plain text: each wave, with the dependencies of its members."""
+    """Render the dependency graph as plain text: the objects in deployment order, grouped into waves, each
+    with its dependencies.
+    """
     needs: dict[str, list[str]] = {}
     for what, needed in plan.edges:
         needs.setdefault(what, []).append(needed)

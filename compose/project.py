@@ -29,7 +29,7 @@ class Content:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Project:
-    """The contents of a project's files in canonical form. Immutable after loading."""
+    """A loaded Compose project, with all files merged and short syntaxes expanded. It is immutable."""
 
     name: str
     directory: str
@@ -84,8 +84,9 @@ class Project:
         return canonical_form(self.tree, escape=escape, keep_env_files=keep_env_files)
 
     def hash(self, service: str) -> str:
-        """Return the SHA-256 of a service's canonical form, ignoring its scale and attributes that only affect when it
-        starts."""
+        """Return the SHA-256 of a service's configuration, ignoring its scale and the attributes that only
+        affect when it starts.
+        """
         import hashlib  # imported lazily, to spare other commands OpenSSL's startup time
 
         value = self.canonical(escape=False)["services"]
@@ -168,7 +169,10 @@ _Dumper.add_representer(str, _represent_text)
 
 
 def canonical_form(tree: Node, *, escape: bool, keep_env_files: bool) -> dict[str, object]:
-    """Convert a canonical tree to plain values. See `Project.canonical`."""
+    """Convert a loaded project's tree to the plain values that `compose config` prints.
+
+    See `Project.canonical`.
+    """
     return _Printer(tree, escape, keep_env_files).print()
 
 
@@ -211,7 +215,10 @@ class _Printer:
         return done
 
     def _plain(self, node: Node, extension: bool = False, within: str = "") -> object:
-        """Convert a value, omitting its empty parts. `within` is the key under which it appears."""
+        """Convert a tree node to plain values, omitting empty attributes as Docker Compose does.
+
+        `within` is the node's key in its parent.
+        """
         value = node.value
         if isinstance(value, str):
             return value.replace("$", "$$") if self._escape else value
@@ -271,8 +278,10 @@ def _left_out(key: str, value: object) -> bool:
 
 
 def _no_pause(within: str, key: str, value: object) -> bool:
-    """Return whether this is a zero delay or monitor time of an update. Docker Compose prints zero durations only for
-    health checks and restarts."""
+    """Return whether the value is a zero `delay` or `monitor` of an update or rollback, which is omitted.
+
+    Docker Compose prints zero durations only for health checks and restart policies.
+    """
     return value == "0s" and key in ("delay", "monitor") and within in ("update_config", "rollback_config")
 
 

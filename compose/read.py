@@ -19,7 +19,9 @@ from compose.tree import Node, Scalar
 MAX_BYTES = 4 * 1024 * 1024
 MAX_DEPTH = 64
 MAX_NODES = 150_000
-"""Maximum number of values in one file after expanding aliases. A thousand large services use a quarter of it."""
+"""Maximum number of values in one file after expanding aliases. A file with a thousand large services has a
+quarter as many.
+"""
 MAX_PROJECT_NODES = 400_000
 
 _BOMS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
@@ -68,7 +70,9 @@ def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") 
 
 
 class Budget:
-    """The number of values that a project's files may still contain in total."""
+    """Counts down how many more YAML values a project's files may contain in total, as a limit against
+    hostile input.
+    """
 
     __slots__ = ("left",)
 
@@ -90,7 +94,7 @@ def documents(source: Source, budget: Budget | None = None) -> list[Node]:
 def _yaml_problem(source: Source, error: yaml.MarkedYAMLError) -> Problem:
     mark: Any = error.problem_mark or error.context_mark  # libyaml's Mark has no stubs
     line, column = (mark.line + 1, mark.column + 1) if mark is not None else (0, 0)
-    problem = error.problem or "cannot be read"
+    problem = error.problem or "the file cannot be parsed"
     text = source.line(line)
     indent = text[: len(text) - len(text.lstrip())]
     if "\t" in indent or (problem.startswith("found character that cannot start") and "\t" in text):
@@ -115,8 +119,9 @@ _ODD_SPACES = re.compile("[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]")
 
 
 def _odd_space(source: Source, line: int) -> Problem | None:
-    """Report a Unicode space that looks like a normal one, in the line of an error or the line above, which can also
-    cause it."""
+    """Return an error if the line of a YAML error, or the line above it, contains a Unicode space that looks
+    like a normal space.
+    """
     for number in (line, line - 1):
         odd = _ODD_SPACES.search(source.line(number))
         if odd is not None:
@@ -201,7 +206,8 @@ class _Open:
         self.items: list[Node] = []
         self.keys: dict[str, Position] = {}
         self.key: str | None = None
-        """The key whose value comes next. With `merging`, it is YAML's `<<`."""
+        """The mapping key whose value is parsed next. If `merging` is set, the key is YAML's merge key `<<`.
+        """
         self.merging = False
         self.merge_at: Position | None = None
         self.merges: list[Node] = []
@@ -283,7 +289,9 @@ class _Reader:
         if name in ("str", "!", "timestamp"):
             return text
         if name == "binary":
-            raise refusal("binary values are not supported: write text", position)
+            raise refusal(
+                "YAML binary values (!!binary) are not supported: write the value as text", position
+            )
         if name in ("int", "float", "bool", "null"):
             value = resolve_plain(text)
             if name == "float" and isinstance(value, int):
@@ -298,7 +306,7 @@ class _Reader:
         position = self._position(event)
         self._count(1, position)
         if len(stack) >= MAX_DEPTH:
-            raise refusal(f"nested more than {MAX_DEPTH} levels deep", position)
+            raise refusal(f"the YAML is nested more than {MAX_DEPTH} levels deep", position)
         tag: str = event.tag or ""
         if tag in (_CORE + "map", _CORE + "seq", "!"):
             tag = ""
@@ -329,7 +337,7 @@ class _Reader:
         sources = merged.value if isinstance(merged.value, list) else [merged]
         for origin in sources:
             if not isinstance(origin.value, dict):
-                raise refusal("<< takes a mapping or a list of mappings", merged.pos)
+                raise refusal("the YAML merge key << takes a mapping or a list of mappings", merged.pos)
             for key, child in origin.value.items():
                 if key not in entries:
                     entries[key] = child

@@ -1,4 +1,6 @@
-"""Compares two revisions of a stack: their specs as a plan, and their files as unified diffs. Pure."""
+"""Compares two revisions (recorded deploys) of a stack: their specs as a plan, and their files as unified
+diffs. It does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from pyswarm.specs import (
 MAX_DIFF_LINES = 5_000
 """Longer files are not compared line by line, because that can take quadratic time."""
 VARIABLES = "(variables)"
-"""The name under which the variables of the deploying process are compared."""
+"""The file name under which a diff shows the environment variables of the two deploys."""
 
 _Spec = TypeVar("_Spec", SecretSpec, ConfigSpec)
 
@@ -57,7 +59,10 @@ def plan_inputs(
 
 
 def restored(running: RevisionContent, target: RevisionContent) -> RevisionContent:
-    """Return what a rollback to `target` would leave: its content, except that existing volumes stay as they are."""
+    """Return the stack's content after a rollback to the revision `target`.
+
+    Existing volumes keep their current specs.
+    """
     volumes = {spec.name: spec for spec in (*target.volumes, *running.volumes)}
     return replace(target, volumes=tuple(volumes[name] for name in sorted(volumes)))
 
@@ -67,12 +72,12 @@ def _own(stack: str, obj: Secret | Config) -> bool:
 
 
 def declared_name(spec: SecretSpec | ConfigSpec) -> str:
-    """Return the name that the Compose file gave the secret or config that this is a version of."""
+    """Return a secret's or config's name as the Compose file declared it, without the suffix of its version."""
     return spec.labels.get(VERSION_OF_LABEL, spec.name)
 
 
 def _declared(spec: _Spec) -> _Spec:
-    """Return a version's spec as the Compose file declared it."""
+    """Return the spec of a stored secret or config as the Compose file declared it, without its version."""
     labels = {key: value for key, value in spec.labels.items() if key != VERSION_OF_LABEL}
     return replace(spec, name=declared_name(spec), labels=labels)
 
@@ -88,8 +93,11 @@ def _with_declared_names(spec: ServiceSpec, content: RevisionContent) -> Service
 
 
 def file_diffs(old: RevisionContent, new: RevisionContent, labels: tuple[str, str]) -> dict[str, list[str]]:
-    """Return the lines of a unified diff for each file that differs. Unless both revisions come with their files, only
-    their configs are compared. The values of secrets never are."""
+    """Return a unified diff, as lines, for each file that differs between two revisions.
+
+    If either revision was stored without its files, only the configs are compared. The values of secrets are
+    never compared.
+    """
     with_files = old.sources is not None and new.sources is not None
     before, after = _texts(old, with_files), _texts(new, with_files)
     return {

@@ -58,11 +58,11 @@ PROJECT = Obj[Any](
         "configs": _named(model.ConfigObject, "config"),
     }
 )
-"""The root of a Compose file."""
+"""The parser for the top-level mapping of a Compose file."""
 
 
 def canonical(root: Node, report: Report) -> Node:
-    """Validate one file's tree and convert it to canonical form."""
+    """Validate one Compose file's tree and convert it to canonical form, with all short syntaxes expanded."""
     if not isinstance(root.value, dict):
         report.error("the file must contain a mapping with services", "", root.pos)
         return root.replaced({})

@@ -1,8 +1,9 @@
-"""The kinds of values in a Compose file. Each validates what was written and returns its canonical form.
+"""Parsers for the kinds of values in a Compose file. Each parser is a `Shape`.
 
-A `Shape` takes a node as written (after interpolation), reports every error in it with its position, and returns the
-long form: short syntaxes expanded, numbers and booleans parsed from strings, sizes in bytes, and durations as Go prints
-them. The declarations in `compose.model` are built from shapes."""
+A `Shape` takes a node as written (after interpolation), reports every error in it with its position, and
+returns its canonical form: short syntaxes expanded, numbers and booleans parsed from strings, sizes in bytes,
+and durations as Go prints them. The declarations in `compose.model` are built from shapes.
+"""
 
 from __future__ import annotations
 
@@ -41,21 +42,28 @@ if TYPE_CHECKING:
 else:
 
     class _Value:
-        """The run-time stand-in, which is generic only to type checkers: real generics would slow down every start."""
+        """The run-time version of this class, which ignores its type parameter.
+
+        Real generic classes would slow down the start of every command.
+        """
 
         def __class_getitem__(cls, kind: object) -> type:
             return cls
 
 
 class Shape(_Value[T]):
-    """The accepted syntax of a value."""
+    """Base class of the parsers for Compose values: defines the accepted syntax, and converts it to one
+    canonical form.
+    """
 
     expected: str
     """Describes the expected value in error messages: "a string", "a list"."""
 
     def read(self, node: Node, path: str, report: Report) -> Node:
-        """Return the canonical form of `node`. Errors are reported, and the result is then good enough for parsing to
-        continue."""
+        """Validate `node` and return it in canonical (long) form.
+
+        An invalid value is added to `report`, and the result then still lets parsing continue.
+        """
         raise NotImplementedError
 
 
@@ -96,7 +104,7 @@ def scalar_text(value: object) -> str:
 
 
 class Text(Shape[str]):
-    """A string. As the specification requires, numbers are rejected, with a hint to quote them."""
+    """Parses a string. As the Compose Specification requires, a number is rejected, with a hint to quote it."""
 
     expected = "a string"
 
@@ -120,7 +128,7 @@ class Text(Shape[str]):
 
 
 class AnyScalarText(Shape[str]):
-    """A string, number or boolean, kept as a string."""
+    """Parses a string, number or boolean into a string."""
 
     expected = "a string or number"
 
@@ -140,7 +148,7 @@ class AnyScalarText(Shape[str]):
 
 
 class Enum(Shape[str]):
-    """One of a fixed set of strings."""
+    """Parses a string that must be one of a fixed set of choices."""
 
     def __init__(self, *words: str) -> None:
         self._words = words
@@ -162,7 +170,7 @@ _FALSE = frozenset(("false", "n", "no", "off"))
 
 
 class Bool(Shape[bool]):
-    """A boolean. A string is accepted too, since the value may come from a variable."""
+    """Parses a boolean. A string is accepted too, since the value may come from a variable."""
 
     expected = "true or false"
 
@@ -187,7 +195,7 @@ class Bool(Shape[bool]):
 
 
 class Int(Shape[int]):
-    """An integer, which may be written as a string."""
+    """Parses an integer, which may be written as a string."""
 
     expected = "a whole number"
 
@@ -211,16 +219,16 @@ class Int(Shape[int]):
         if isinstance(value, bool) or not isinstance(value, int):
             return wrong_type(self.expected, node, path, report)
         if self._low is not None and value < self._low:
-            return wrong_value(f"{value} is below {self._low}", node, path, report)
+            return wrong_value(f"{value} is below the minimum of {self._low}", node, path, report)
         if self._high is not None and value > self._high:
-            return wrong_value(f"{value} is above {self._high}", node, path, report)
+            return wrong_value(f"{value} is above the maximum of {self._high}", node, path, report)
         if abs(value) >= 2**64:
             return wrong_value(f"{shown(value)} is too large", node, path, report)
         return node if value is node.value else node.replaced(value)
 
 
 class Float(Shape[float]):
-    """A number, which may be written as a string."""
+    """Parses a number, which may be written as a string."""
 
     expected = "a number"
 
@@ -237,17 +245,21 @@ class Float(Shape[float]):
         if isinstance(value, bool) or not isinstance(value, (int, float)):
             return wrong_type(self.expected, node, path, report)
         if value != value or abs(value) > 1e300:
-            return wrong_value(f"{value} is not a usable number", node, path, report)
+            return wrong_value(f"{value} is too large or is not a finite number", node, path, report)
         if self._low is not None and value < self._low:
-            return wrong_value(f"{number_text(value)} is below {number_text(self._low)}", node, path, report)
+            return wrong_value(
+                f"{number_text(value)} is below the minimum of {number_text(self._low)}", node, path, report
+            )
         if isinstance(value, float) and value.is_integer():
             value = int(value)
         return node.replaced(value)
 
 
 class Size(Shape[int]):
-    """A size in bytes: a number, or a string with a unit (b, k, m, g, kb, ...). The canonical form is the byte count as
-    a string, which is how Compose prints it."""
+    """Parses a size in bytes: a number, or a string with a unit (b, k, m, g, kb, ...).
+
+    The canonical form is the byte count as a string, which is how Compose prints it.
+    """
 
     expected = "a size such as 64m"
 
@@ -280,7 +292,7 @@ class Size(Shape[int]):
 
 
 class Duration(Shape[float]):
-    """A duration: `1h30m`, `10s`, `500ms`."""
+    """Parses a duration such as `1h30m`, `10s` or `500ms`."""
 
     expected = "a duration such as 10s"
 
@@ -297,7 +309,7 @@ class Duration(Shape[float]):
 
 
 class Microseconds(Shape[int]):
-    """A scheduler period: microseconds as a number, or a duration."""
+    """Parses a CPU scheduler period, given as a number of microseconds or as a duration."""
 
     expected = "microseconds or a duration"
 
@@ -319,7 +331,7 @@ class Microseconds(Shape[int]):
 
 
 class ListOf(Shape[list[A]]):
-    """A list whose items all have the same shape."""
+    """Parses a list whose items are all read by the same parser."""
 
     expected = "a list"
 
@@ -378,7 +390,7 @@ def _drop_repeats(items: list[Node]) -> list[Node]:
 
 
 class MapOf(Shape[dict[str, A]]):
-    """A mapping from names to values of the same shape."""
+    """Parses a mapping from user-chosen names to values that are all read by the same parser."""
 
     expected = "a mapping"
 
@@ -406,7 +418,7 @@ class MapOf(Shape[dict[str, A]]):
 
 
 class Obj(Shape[A]):
-    """A mapping with known keys."""
+    """Parses a mapping with a fixed set of keys, each with its own parser."""
 
     expected = "a mapping"
 
@@ -420,7 +432,9 @@ class Obj(Shape[A]):
         deprecated: Mapping[str, str] | None = None,
         part: type[A] | None = None,
     ) -> None:
-        """`part` is the class that declares the mapping, if there is one."""
+        """Create the parser. `part` is the `compose.attributes.Part` subclass that declares the mapping, if
+        there is one.
+        """
         self.part = part
         self.fields = dict(fields)
         self._required = tuple(required)
@@ -463,9 +477,11 @@ class Obj(Shape[A]):
 
 
 class MapOrList(Shape[dict[str, A]]):
-    """A mapping, or a list of `KEY=value`. The canonical form is a mapping to strings.
+    """Parses a mapping, or a list of `KEY=value`, into a mapping with string values.
 
-    `bare` is the value of a name given without one: None (to be looked up) or ""."""
+    `bare` is the value that a name without `=value` gets: "", or None if it is to be looked up in the
+    environment.
+    """
 
     expected = "a mapping or a list of KEY=value"
 
@@ -478,7 +494,9 @@ class MapOrList(Shape[dict[str, A]]):
         self: MapOrList[str | None], bare: None, separator: str = "=", variables: bool = False
     ) -> None: ...
     def __init__(self, bare: str | None = "", separator: str = "=", variables: bool = False) -> None:
-        """With `variables`, the names are environment variables, which must not end with a space in the list form."""
+        """Create the parser. With `variables`, the names are environment variables, which must not end with a
+        space in the list form.
+        """
         self.bare = bare
         self._separator = separator
         self._variables = variables
@@ -529,7 +547,7 @@ class MapOrList(Shape[dict[str, A]]):
 
 
 class Custom(Shape[A]):
-    """A shape implemented by a single function. `inner` is the shape of its canonical form."""
+    """A parser implemented by a single function. `inner` describes the structure of the function's result."""
 
     def __init__(
         self, expected: str, read: Callable[[Node, str, Report], Node], inner: Shape[A] | None = None
@@ -543,10 +561,12 @@ class Custom(Shape[A]):
 
 
 class ShortOrObj(Shape[A]):
-    """A string in a short syntax, or the mapping it stands for."""
+    """Parses a value that is either a string in short syntax or a mapping in long syntax."""
 
     def __init__(self, expected: str, short: Callable[[Node, str, str, Report], Node], obj: Shape[A]) -> None:
-        """`short(node, text, path, report)` returns the mapping node that `obj` then reads."""
+        """Create the parser. `short(node, text, path, report)` expands the short syntax to a mapping, which
+        `obj` then parses.
+        """
         self.expected = expected
         self._short = short
         self.inner = obj
@@ -561,7 +581,7 @@ class ShortOrObj(Shape[A]):
 
 
 class NumberOrObj(Shape[A | B]):
-    """A number, or a mapping."""
+    """Parses a value that is either a number or a mapping."""
 
     expected = "a number or a mapping"
 
@@ -574,7 +594,7 @@ class NumberOrObj(Shape[A | B]):
 
 
 class Anything(Shape[Any]):
-    """Any YAML value."""
+    """Accepts any YAML value unchanged."""
 
     expected = "anything"
 

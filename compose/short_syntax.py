@@ -108,7 +108,7 @@ def _split_volume(text: str) -> list[str]:
 def parse_volume(text: str) -> dict[str, object]:
     """Parse `[source:]target[:options]` into a mount. Raises ShortSyntaxError."""
     if not text:
-        raise ShortSyntaxError("is empty")
+        raise ShortSyntaxError("the volume entry is empty")
     if len(text) <= 2:
         return {"type": "volume", "target": text, "volume": {}}
     sections = _split_volume(text)
@@ -266,7 +266,7 @@ class _Words:
 
 
 def lift(value: object, at: Node) -> Node:
-    """Convert plain values to nodes that all have the position of `at`."""
+    """Convert plain Python values to tree nodes, giving each the source position of `at`."""
     if isinstance(value, dict):
         items: dict[str, object] = value  # pyright: ignore[reportUnknownVariableType]  # keys are strings here
         return Node({key: lift(child, at) for key, child in items.items()}, at.pos, None, "", at.via)

@@ -1,4 +1,6 @@
-"""Records the files and variables from which a project is loaded, so that a revision can keep them."""
+"""Records the files and variables from which a project is loaded, so that they can be stored in the stack's
+history.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +21,12 @@ from pyswarm.specs import ConfigSpec, SecretSpec
 
 PayloadKind = Literal["config", "secret", "unused"]
 STDIN = "stdin.yml"
-"""The name under which a Compose file from standard input is kept."""
+"""The file name under which a Compose file from standard input is stored."""
 _REFERENCE = re.compile(rb"(?<!\$)\$\{?([A-Za-z_][A-Za-z0-9_]*)")
 
 
 class Recorder:
-    """A `Files` that remembers what was read from it."""
+    """Wraps a file source (`Files`) and records the contents of every file that is read through it."""
 
     def __init__(self, disk: Files = DISK) -> None:
         self._disk = disk
@@ -56,7 +58,10 @@ class Recorder:
         env_files: Sequence[str] = (),
         profiles: Sequence[str] = (),
     ) -> StackSources:
-        """Return what the project was loaded from. The other arguments are those that it was loaded with."""
+        """Return the files and variables that the project was loaded from.
+
+        `environ`, `env_files` and `profiles` must be the values that were passed to the loader.
+        """
         stdin = _normal(f"{project.directory}/{STDIN}")
         files = {**self._files, **({stdin: self._stdin} if "-" in project.given_files else {})}
         root = os.path.commonpath([_normal(project.directory), *(Path(path).parent for path in files)])
@@ -86,13 +91,16 @@ class Recorder:
         )
 
     def _payloads(self, project: Project, specs: StackSpecs) -> dict[str, tuple[PayloadKind, str]]:
-        """Return the kind and name of the object that each secret or config file is the data of. A file that is also
-        read for another purpose, such as an `env_file`, is not among them."""
+        """Map the path of each secret or config file to the kind and name of the object that holds its data.
+
+        A file that is also read for another purpose, such as an `env_file`, is left out.
+        """
         found: dict[str, tuple[PayloadKind, str]] = {}
         uses: Counter[str] = Counter()
         for kind, declared, deployed in (
             ("secret", project.secrets, specs.secrets),
-            ("config", project.configs, specs.configs),  # last: a file that is both is not confidential
+            # Configs come last: a file that is both a secret and a config is not confidential.
+            ("config", project.configs, specs.configs),
         ):
             names = {spec.name for spec in deployed}
             for key, each in declared.items():
@@ -117,7 +125,9 @@ def _variables_of(
     declared: Mapping[str, model.FileObject],
     deployed: Iterable[SecretSpec | ConfigSpec],
 ) -> dict[str, str]:
-    """Return the variables that are the data of these secrets or configs, each with the name of its object."""
+    """Map each environment variable that supplies the data of one of these secrets or configs to that
+    object's name.
+    """
     names = {spec.name for spec in deployed}
     found = {
         each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()
@@ -126,7 +136,10 @@ def _variables_of(
 
 
 def _used(project: Project, files: Mapping[str, bytes], environ: Mapping[str, str]) -> set[str]:
-    """Return the names in `environ` that the files refer to. No others are kept: they may be anyone's secrets."""
+    """Return the names in `environ` that the project's files refer to.
+
+    Other variables are not stored, because they may hold unrelated secrets.
+    """
     names = {"COMPOSE_PROFILES", *(variable.name for variable in project.variables)}
     for path in files.keys() - set(map(_normal, project.files)):  # the environment files
         names.update(name.decode() for name in _REFERENCE.findall(files[path]))
@@ -143,5 +156,5 @@ def _normal(path: str) -> str:
 
 
 def _text(text: str) -> str:
-    """Replace the bytes of a path or variable that are not UTF-8, which a message cannot carry."""
+    """Replace the invalid UTF-8 bytes in a path or variable, because a protobuf string cannot hold them."""
     return text.encode(errors="surrogateescape").decode(errors="replace")

@@ -63,7 +63,8 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
     for problem in validate.invalid_service_fields(spec):
         field = problem.path[:2] if problem.path[:2] in _ATTRIBUTES else problem.path[:1]
         steps = _ATTRIBUTES.get(field, ())
-        match problem.path:  # mounts are the only list of a spec that starts in the file's order
+        # Mounts are the only list in a spec whose indexes match those in the Compose file.
+        match problem.path:
             case ("mounts", int(index), *_) if index < len(project.services[name].volumes):
                 steps = (*steps, index)
             case ("domains", *rest):
@@ -98,7 +99,10 @@ def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -
 
 
 def check_templated_volume(key: str, extra: PyswarmVolume | None, project: Project, report: Report) -> None:
-    """Report protection on a volume whose name or options are templates. Nodes create it without a cluster record."""
+    """Report an error if copies or backups are set on a volume whose name or options are templates.
+
+    Nodes create such volumes on their own, so the managers have no record to protect.
+    """
     if extra is not None and (extra.copies > 1 or extra.backup is not None):
         report.error(
             "copies and backups cannot take effect on a volume with a template in its name or options: use "
@@ -110,7 +114,10 @@ def check_templated_volume(key: str, extra: PyswarmVolume | None, project: Proje
 def check_protection(
     volumes: Mapping[str, VolumeSpec], services: Sequence[ServiceSpec], project: Project, report: Report
 ) -> None:
-    """Report the `copies`, `failover` and `backup` settings that cannot take effect. `volumes` is by key."""
+    """Report the `copies`, `failover` and `backup` settings that cannot take effect.
+
+    `volumes` is keyed by the volumes' keys in the Compose file.
+    """
     keys = {spec.name: key for key, spec in volumes.items()}
     for problem in volume_groups.problems(list(volumes.values()), services):
         report.error(problem.text, *project.place("volumes", keys[problem.volume], "x-pyswarm", problem.key))

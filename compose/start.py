@@ -31,7 +31,7 @@ PIPE_PATIENCE = 0.5
 
 
 class Files(Protocol):
-    """Where a project's files are read from."""
+    """The interface through which the loader reads a project's files, from disk or from memory."""
 
     def read(self, path: str, most: int) -> bytes:
         """Read at most `most` bytes from the start of a file. Raises OSError or ValueError."""
@@ -47,11 +47,14 @@ class Files(Protocol):
 
 
 class Disk:
-    """This machine's file system."""
+    """Reads a project's files from this machine's file system."""
 
     def read(self, path: str, most: int) -> bytes:
-        """Read a file or pipe. A pipe that stays silent for a while raises OSError, so that a FIFO in place of a file
-        cannot block the caller."""
+        """Read at most `most` bytes from a file or pipe.
+
+        Raises OSError if a pipe sends nothing for several seconds, so that a FIFO in place of a file cannot
+        block the caller.
+        """
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
         with open(descriptor, "rb", buffering=0) as file:
             if stat.S_ISREG(os.fstat(descriptor).st_mode):
@@ -87,7 +90,7 @@ class MemoryDisk:
 
     def read(self, path: str, most: int) -> bytes:
         if path not in self._files:
-            raise FileNotFoundError(errno.ENOENT, "it is not among the files that were given")
+            raise FileNotFoundError(errno.ENOENT, "the file is not among the uploaded files")
         return self._files[path][:most]
 
     def has(self, path: str) -> bool:
@@ -191,14 +194,14 @@ def read_env_file(path: str, asked_at: Position | None, disk: Files = DISK) -> S
 
 
 def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, disk: Files = DISK) -> bytes:
-    """Read a file of at most `limit` bytes. Raises ComposeErrors."""
+    """Read a whole file. Raises ComposeErrors if it cannot be read or is larger than `limit` bytes."""
     try:
         data = disk.read(path, limit + 1)
     except OSError as error:
         message = f"cannot read {path}: {(error.strerror or str(error)).lower()}"
         raise refusal(message, asked_at or NOWHERE) from None
     except ValueError:
-        raise refusal(f"{path!r} is not a path", asked_at or Position(Source("-"))) from None
+        raise refusal(f"{path!r} is not a valid file path", asked_at or Position(Source("-"))) from None
     if len(data) > limit:
         message = f"{path} is larger than {limit} bytes"
         raise refusal(message, asked_at or Position(Source(path)))

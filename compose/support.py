@@ -1,8 +1,10 @@
-"""A table of how a stack treats each attribute, used for warnings and for the documentation.
+"""Lists the Compose attributes that a stack treats differently from the specification.
 
-Every attribute works as specified unless `SUPPORT` lists it. A warned attribute is valid but has no effect or a
-different one, and its text says what pyswarm does instead. An attribute is refused if ignoring it would leave a
-container less protected or less prepared than its file specifies."""
+The table is used for warnings and for the documentation. Every attribute works as specified unless `SUPPORT`
+lists it. An attribute marked as warned is valid but has no effect or a different one, and its text says what
+pyswarm does instead. An attribute is refused if ignoring it would leave a container less protected or less
+prepared than its file specifies.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,9 @@ def _refused(text: str) -> Support:
 
 
 SUPPORT: Mapping[str, Support] = {
-    "services.*.attach": _differs("applies to `compose up`; a stack is never attached to"),
+    "services.*.attach": _differs(
+        "applies only to `compose up`: `stack deploy` never attaches to containers"
+    ),
     "services.*.blkio_config.weight_device": _differs("applies on each node that has the device"),
     "services.*.build": _differs(
         "built once with buildah where the deploy runs, then distributed to the nodes"
@@ -55,7 +59,7 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.cpu_percent": _refused("it is for Windows containers only: use cpus"),
     "services.*.credential_spec": _refused("it is for Windows containers only"),
     "services.*.depends_on": _differs(
-        "the managers hold tasks back until the condition is met, also after a restart"
+        "the managers delay the service's tasks until the condition is met, also after a restart"
     ),
     "services.*.develop": _differs("applies to `compose watch`"),
     "services.*.expose": _differs(
@@ -71,16 +75,20 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.provider": _warned("only `compose up` runs providers: a stack skips the service"),
     "services.*.pull_refresh_after": _warned('write "pull_policy: every_<time>"'),
     "services.*.restart": _differs(
-        "no: none; on-failure[:n]: on-failure with n attempts; always and unless-stopped: any; "
-        "deploy.restart_policy wins"
+        "`no` becomes the restart condition `none`; `on-failure[:n]` becomes `on-failure` with n "
+        "attempts; `always` and `unless-stopped` become `any`; deploy.restart_policy takes precedence"
     ),
     "services.*.scale": _differs("the same as deploy.replicas"),
     "services.*.storage_opt": _refused("the writable layer has no size limit"),
-    "services.*.use_api_socket": _differs("the socket is mounted, without your registry logins"),
+    "services.*.use_api_socket": _differs(
+        "the Docker API socket is mounted, but your registry logins are not passed to the container"
+    ),
     "services.*.volumes_from": _differs(
         "the other service's mounts are added; volumes are shared on the same node"
     ),
-    "services.*.networks.*.driver_opts": _warned("an interface takes no options: use sysctls"),
+    "services.*.networks.*.driver_opts": _warned(
+        "driver options for a network interface are not supported: use sysctls"
+    ),
     "services.*.networks.*.link_local_ips": _differs(
         "assigned to each task, and reachable from containers on the same node"
     ),
@@ -92,8 +100,8 @@ SUPPORT: Mapping[str, Support] = {
         "LAN](../concepts/networking.md#macvlan-and-ipvlan-containers-on-the-lan))"
     ),
     "services.*.network_mode": _differs(
-        "host and none are supported; service:x runs the task on the node of x; so does container:x, for a "
-        "container of the same file"
+        "`host` and `none` are supported; `service:x` runs the task on the node of service x, as does "
+        "`container:x` for a container of the same file"
     ),
     "services.*.pid": _differs("host, service:x and container:x are supported, as for network_mode"),
     "services.*.ipc": _differs(
@@ -107,7 +115,7 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.image": _differs(
         "pinned to its digest at deploy time, so that every node runs the same image"
     ),
-    "networks.*.ipam.options": _warned("the allocator takes no options"),
+    "networks.*.ipam.options": _warned("the address allocator (IPAM) takes no options"),
     "models": _warned("language models are not served"),
 }
 
@@ -116,14 +124,18 @@ _ROOT = Rules(SUPPORT)
 
 
 def warned(root: Node) -> Iterator[tuple[str, Node, Node, str]]:
-    """Yield (path, parent mapping, value, text) for each warned attribute that the canonical tree uses."""
+    """Yield (path, parent mapping, value, warning text) for each attribute in the project that pyswarm
+    ignores or treats differently.
+    """
     for path, parent, node, support in without_effect(root):
         if support.kind == "warned":
             yield path, parent, node, support.text
 
 
 def without_effect(root: Node) -> Iterator[tuple[str, Node, Node, Support]]:
-    """Yield (path, parent mapping, value, rule) for each warned or refused attribute that the canonical tree uses."""
+    """Yield (path, parent mapping, value, rule) for each attribute in the project that causes a warning or is
+    refused.
+    """
     yield from _walk(root, _ROOT, "")
 
 

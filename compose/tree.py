@@ -1,4 +1,4 @@
-"""The tree that all passes operate on: YAML values with their source positions."""
+"""The tree that represents a parsed Compose file: YAML values with their source positions."""
 
 from __future__ import annotations
 
@@ -50,11 +50,11 @@ class Node:
         return Node(value, self.pos, self.keys, self.tag, self.via)
 
     def having(self, entries: Mapping[str, Node]) -> Node:
-        """Return this mapping with these entries added."""
+        """Return a copy of this mapping node with `entries` added."""
         return self.replaced({**mapping(self), **entries})
 
     def without(self, key: str) -> Node:
-        """Return this mapping without that entry."""
+        """Return a copy of this mapping node without `key`."""
         return self.replaced({name: child for name, child in mapping(self).items() if name != key})
 
     def text(self) -> str:
@@ -113,7 +113,11 @@ def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
 
 
 class Rules(Generic[T]):
-    """A table of path patterns and their rules, arranged as a tree that a pass walks in step with the file's tree."""
+    """Maps path patterns such as `services.*.ports` to rules.
+
+    The patterns are stored as a tree, so that a loader pass can look up the rule for each node while it walks
+    the Compose file.
+    """
 
     __slots__ = ("children", "rule")
 

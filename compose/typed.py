@@ -14,10 +14,12 @@ P = TypeVar("P", bound=Part)
 
 
 class Typed(Mapping[str, P]):
-    """The values of one kind, by name: `services` as `compose.model.Service`."""
+    """A mapping from names to the typed values of one section, such as `services`, each built on first
+    access.
+    """
 
     def __init__(self, node: Node | None, part: type[P], kind: str) -> None:
-        """`kind` is the file's key for these values."""
+        """Create the mapping. `kind` is the section's top-level key in the Compose file, such as `services`."""
         self._nodes = mapping(node)
         self._part = part
         self._kind = kind
@@ -41,8 +43,10 @@ class Typed(Mapping[str, P]):
         return repr(dict(self))
 
     def _value(self, name: str, node: Node) -> P:
-        """Build the typed value. The shapes have already validated it, but a failure is still reported at its
-        position."""
+        """Build the pydantic value of one entry.
+
+        The entry has already been validated, but a failure is still reported at its source position.
+        """
         from pydantic import ValidationError
 
         try:

@@ -1,4 +1,6 @@
-"""Images in a backup: saved from the nodes that have them, and loaded on the first node of the restored cluster."""
+"""Saves images from the nodes into a cluster backup, and loads them on the first node of the restored
+cluster.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,10 @@ if TYPE_CHECKING:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Add the images that services need and that are not in any registry. Returns their names."""
+    """Add to the backup the images that services need and that are not in any registry.
+
+    Returns their names.
+    """
     where = await _built(client)
     for node, images in where.items():
         async with aclosing(

@@ -1,5 +1,8 @@
-"""Volumes in a cluster backup. A volume with its own backup repository is backed up there; other volumes go into the
-file."""
+"""Saves and restores the volumes of a cluster backup.
+
+A volume that has its own restic repository is backed up there. The data of other volumes goes into the backup
+file.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,9 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
 
 
 async def groups(client: Client) -> Sequence[Sequence[Volume]]:
-    """Return the consistency groups of all volumes that are assigned to a node."""
+    """Group the volumes that have a home node into consistency groups: volumes that share a service and are
+    saved together.
+    """
     volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
     users = users_by_volume(service.spec for service in await client.services())
     found: list[Sequence[Volume]] = []
@@ -52,8 +57,11 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Save all volumes that have a home node, with one snapshot per consistency group, and return their names. Raises
-    Conflict when a home node is unreachable."""
+    """Add the data of all volumes that live on one node to the backup, and return their names.
+
+    Volumes that share a service are saved from one snapshot. Raises Conflict if a volume's node is
+    unreachable.
+    """
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
     for group in await groups(client):
@@ -65,8 +73,8 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         pending = [volume for volume in group if volume.spec.backup is None]
         if own and pending:
             warn(
-                f"{_names(own)} and {_names(pending)} are used together but saved at different moments: give all or "
-                "none of them a `backup`"
+                f"the volumes {_names(own)} and {_names(pending)} are used together but are saved at "
+                "different moments: set `x-pyswarm.backup` on all of them or on none"
             )
         if own:
             await backed_up(client, own[0])
@@ -75,12 +83,14 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
             pending = [volume for volume in pending if volume.spec.name not in written]
         saved += [volume.spec.name for volume in group]
     if left_out := await _without_home(client):
-        warn(f"Not saved, because each node has its own: {left_out}")
+        warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
     return saved
 
 
 async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
-    """Write the archives of volumes on one node, and return the names of those that its agent sent."""
+    """Write archives of volumes from one node into the backup, and return the names of the volumes that the
+    node's agent sent.
+    """
     hooks = {each.spec.name: {"before": each.spec.before, "after": each.spec.after} for each in volumes}
     written = [volumes[0].spec.name]
     asked = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
@@ -97,7 +107,9 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
 
 
 async def _without_home(client: Client) -> str:
-    """Return the names of the volumes that a cluster backup leaves out because each node has its own."""
+    """Return the names of the per-node volumes, which a cluster backup leaves out because each node has
+    different data.
+    """
     return _names([each for each in await client.volumes() if each.scattered or each.spec.per_node])
 
 
@@ -106,7 +118,7 @@ def _names(volumes: Sequence[Volume]) -> str:
 
 
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
-    """Load a volume's data on the manager's node, and make that node its home node."""
+    """Load a volume's data from a backup onto the manager's node, and assign the volume to that node."""
     volume = await client.get(Volume, name)
     await node_client.ask(
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=pieces(archive)
@@ -133,5 +145,5 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
             warn(str(error))
             lost += [each.spec.name for each in restorable]
     if left_out := await _without_home(client):
-        warn(f"Not in the backup, because each node had its own; these start empty: {left_out}")
+        warn(f"These per-node volumes were not in the backup, so they start empty: {left_out}")
     return came, lost

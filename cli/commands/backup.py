@@ -71,7 +71,7 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
 
 
 async def _append_data(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
-    """Append images and volumes to the backup file, and return a summary of how many."""
+    """Append images and volumes to the backup file, and return a text that says how many were added."""
     from cli.backups import images as image_backup
     from cli.backups import volumes as volume_backup
     from manager.store.backup_images import adding
@@ -171,7 +171,10 @@ def restore(
 
     app = current_app()
     if app.host.startswith("ssh://"):
-        raise Invalid(f"`restore` acts on this machine: copy {file} to the server, and run it there")
+        raise Invalid(
+            f"`restore` only restores onto the machine that it runs on: copy {file} to the server, and run "
+            "the command there"
+        )
     passphrase = _read_or_prompt_passphrase(file, passphrase_file)
     options = initializing.InitOptions(
         state_dir=app.state_dir,
@@ -208,9 +211,9 @@ async def _restore_data(client: Client, file: Path, passphrase: str) -> None:
         click.echo(f"Loaded volumes: {', '.join([*volumes, *fetched])}")
     if lost:
         warn(
-            f"The data of {', '.join(lost)} was on lost nodes, and the services are waiting for it. "
-            "`pyswarm volume update --node NODE VOLUME` starts them on NODE from its copy; if NODE has no "
-            "copy, the volume starts empty"
+            f"The data of the volumes {', '.join(lost)} was on lost nodes, so their services cannot start. "
+            "`pyswarm volume update --node NODE VOLUME` starts the services on NODE from its copy; if "
+            "NODE has no copy, the volume starts empty"
         )
 
 

@@ -129,7 +129,7 @@ init_options = option_set(
         type=int,
         default=5,
         show_default=True,
-        help="Number of stopped tasks to keep per slot.",
+        help="Number of stopped tasks to keep per replica.",
     ),
     click.option(
         "--state-dir", "state", default="", metavar="DIR", help="Directory for this node's persistent state."
@@ -196,8 +196,10 @@ def init(
 ) -> None:
     """Create a cluster with this machine, or a server, as its first manager.
 
-    With an ssh:// address, the server is checked and gets the pyswarm of this machine, and a context for the cluster
-    becomes the current one. If a step fails, the server is left as it was. Running the command again is safe."""
+    With an ssh:// address, the server is checked, this machine's version of pyswarm is installed on it, and a
+    new context for the cluster becomes the current context. If a step fails, the server is left as it was.
+    Running the command again is safe.
+    """
     app = current_app()
     server = server or (app.host if app.host.startswith("ssh://") else "")
     if not server:
@@ -305,7 +307,7 @@ join_options = option_set(
     _agent_options,
     port_options,
 )
-"""The flags of `join` that `node add` passes on."""
+"""The flags of `join` that `node add` also accepts and passes to `join` on the new node."""
 
 
 @click.command(cls=GoCommand)
@@ -328,7 +330,10 @@ def join(
 
     app = current_app()
     if app.host.startswith("ssh://"):
-        raise Invalid(f"`join` acts on this machine: to add a server, run `pyswarm node add {app.host}`")
+        raise Invalid(
+            "`join` only joins the machine that it runs on: to add a remote server, run `pyswarm node add "
+            f"{app.host}`"
+        )
     if flags["token"] == "-":
         flags["token"] = sys.stdin.readline().strip()
     options = joining.JoinOptions(

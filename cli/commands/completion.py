@@ -79,8 +79,10 @@ def _completer(names: Callable[[Client], Any]) -> Complete:
 
 
 def _app(ctx: click.Context) -> App:
-    """Build the App from the global options before the cursor. During completion, click does not run the root command,
-    which normally creates it."""
+    """Build the `App` from the global options typed so far.
+
+    During shell completion, click does not run the root command, which normally creates it.
+    """
     from pathlib import Path
 
     from cli.app import DEFAULT_RUN_DIR, App

@@ -1,4 +1,4 @@
-"""`pyswarm config`: see `cli.commands.secret_config`."""
+"""The `pyswarm config` commands, which are implemented in `cli.commands.secret_config`."""
 
 from __future__ import annotations
 

@@ -42,7 +42,9 @@ REFUSED: Mapping[str, str] = {
     "stop": "use `pyswarm service scale SERVICE=0`; `pyswarm kill` sends a signal",
     "update": "use `pyswarm service update`",
 }
-"""Docker commands that would change a container behind its service's back, each with the alternative."""
+"""Docker commands that are refused because only a container's service may change it, each with the command to
+use instead.
+"""
 ELSEWHERE: Mapping[str, str] = {
     "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",
     "export": "use `pyswarm exec TASK tar -c PATH`, or `pyswarm image save` for the image",
@@ -50,7 +52,9 @@ ELSEWHERE: Mapping[str, str] = {
     "rename": "a container is named after its service and slot",
     "wait": "create a service with `--mode replicated-job`: `pyswarm service create` waits until it completes",
 }
-"""Docker commands whose purpose another pyswarm command serves, each with the alternative."""
+"""Docker commands that pyswarm does not have because another command does the same job, each with that
+command.
+"""
 
 
 @click.group(
@@ -76,7 +80,7 @@ def container() -> None:
 
 
 for _name, _why in REFUSED.items():
-    container.add_command(refused(_name, f"a container belongs to its service: {_why}"))
+    container.add_command(refused(_name, f"a container is managed by its service: {_why}"))
 for _name, _why in ELSEWHERE.items():
     container.add_command(refused(_name, _why))
 

@@ -71,7 +71,8 @@ def exec_command(
 ) -> None:
     """Execute a command in a running task.
 
-    SERVICE.N selects the task in slot N; SERVICE selects any running task of the service."""
+    SERVICE.N selects replica number N; SERVICE selects any running task of the service.
+    """
     if tty and not detach and not sys.stdin.isatty():
         raise Invalid("the input device is not a TTY: omit -t")
     app: App = current_app()

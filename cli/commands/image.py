@@ -91,7 +91,10 @@ ONE_PLATFORM = "a node stores images only for its own platform"
 
 
 async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str, str]]:
-    """Return (id, display name) for each selected node. The name is "" without --all-nodes."""
+    """Return (id, display name) for each node that --node or --all-nodes selects.
+
+    The name is "" without --all-nodes.
+    """
     if all_nodes and node:
         raise Invalid("--node and --all-nodes cannot be used together")
     if not all_nodes:
@@ -370,7 +373,10 @@ async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> Pr
 
 
 async def wanted_by_services(client: Client) -> list[str]:
-    """Return the images that services may need again, to scale up from zero or to roll back."""
+    """Return the images that services may need again, to scale up from zero or to roll back.
+
+    They must not be pruned.
+    """
     specs = [spec for each in await client.services() for spec in (each.spec, each.previous_spec) if spec]
     return sorted({spec.task.container.image for spec in specs})
 

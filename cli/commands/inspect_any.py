@@ -56,8 +56,10 @@ async def inspect_container(client: Client, names: tuple[str, ...], format: str)
 
 
 def _task_with_container(looks: Mapping[str, Look]) -> Look:
-    """Return a lookup that merges a container with its task. They share an id, and users' templates refer to fields of
-    either."""
+    """Return a lookup function whose result combines a container's fields with its task's.
+
+    A container and its task share an id, and users' `--format` templates refer to fields of either.
+    """
 
     async def look(ref: str) -> Struct:
         task = await looks["task"](ref)
@@ -67,7 +69,10 @@ def _task_with_container(looks: Mapping[str, Look]) -> Look:
 
 
 async def _first(ref: str, looks: Sequence[Look], what: str) -> Struct:
-    """Try the lookups in order (Docker's order of types) and return the first match. Raises NotFound."""
+    """Look `ref` up as each kind of object, in Docker's order, and return the first match.
+
+    Raises NotFound if nothing matches.
+    """
     for look in looks:
         try:
             return await look(ref)

@@ -167,7 +167,7 @@ def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 
 @lab.command(cls=GoCommand)
 @_lab_option
-@click.option("--one-way", is_flag=True, help="Drop only the packets that A sends to B.")
+@click.option("--one-way", is_flag=True, help="Drop only the packets that machine A sends to machine B.")
 @click.argument("a")
 @click.argument("b")
 def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) -> None:
@@ -186,7 +186,14 @@ def heal(name: str, directory: Path | None) -> None:
 @lab.command(cls=GoCommand)
 @_lab_option
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
-@click.option("-n", "--tail", type=click.IntRange(0), default=50, show_default=True, help="Lines per daemon.")
+@click.option(
+    "-n",
+    "--tail",
+    type=click.IntRange(0),
+    default=50,
+    show_default=True,
+    help=("Number of log lines to show per daemon."),
+)
 @click.argument("machine")
 def logs(name: str, directory: Path | None, follow: bool, tail: int, machine: str) -> None:
     """Show the logs of a machine's daemons."""

@@ -15,8 +15,14 @@ from cli.parsing.parameters import DURATION
 @click.command()
 @click.argument("stacks", nargs=-1, metavar="[STACK]...")
 @click.option("--apply", is_flag=True, help="Carry out the plan, or continue an interrupted migration.")
-@click.option("--back", is_flag=True, help="Return to Docker, with the data written since the migration.")
-@click.option("--discard-changes", is_flag=True, help="With --back: use the data that Docker had before.")
+@click.option(
+    "--back", is_flag=True, help=("Migrate back to Docker, including the data written since the migration.")
+)
+@click.option(
+    "--discard-changes",
+    is_flag=True,
+    help=("With --back: discard the data written since the migration, and use Docker's original volumes."),
+)
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before reading secrets and stopping services.")
 @click.option(
     "-o",
@@ -26,18 +32,20 @@ from cli.parsing.parameters import DURATION
     type=click.Path(file_okay=False, path_type=Path),
     help="Directory for the generated Compose files.",
 )
-@click.option("--timeout", type=DURATION, help="Return to Docker if a stack is not healthy after this time.")
+@click.option(
+    "--timeout", type=DURATION, help=("Roll back to Docker if a stack is not healthy after this time.")
+)
 @click.option(
     "--volume-node",
     multiple=True,
     metavar="VOLUME=NODE",
-    help="Take an unused volume's data from this node, if several have one of that name.",
+    help="The node to copy an unused volume from, if several nodes have a volume of that name.",
 )
 @click.option(
     "--docker-socket",
     multiple=True,
     metavar="[NODE=]PATH",
-    help="Docker's socket on all machines, or on one other node.  [default: /var/run/docker.sock]",
+    help="Path of Docker's socket on all machines, or on one named node.  [default: /var/run/docker.sock]",
 )
 def migrate(
     stacks: tuple[str, ...],
@@ -62,7 +70,7 @@ def migrate(
     from cli.migration.session import Session
 
     if apply and back:
-        raise click.UsageError("--apply and --back exclude each other")
+        raise click.UsageError("--apply and --back cannot be used together")
     if discard_changes and not back:
         raise click.UsageError("--discard-changes needs --back")
     app = current_app()

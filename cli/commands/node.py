@@ -150,8 +150,9 @@ async def update(
 
 
 async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
-    """Give the nodes a role. The node that serves this connection goes last, because it stops answering once
-    demoted."""
+    """Promote or demote nodes. The node that the client is connected to is changed last, because it stops
+    answering once demoted.
+    """
     failures = inspection.Failures()
     own = await client.get(Node, "self")
     for name in sorted(names, key=lambda name: name in ("self", own.id, own.description.hostname)):
@@ -194,8 +195,8 @@ async def demote(client: Client, nodes: tuple[str, ...]) -> None:
 async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster.
 
-    The volumes that live on a node are named first; at a terminal you are asked to confirm. If a machine has joined
-    again, its name means its previous node, the one that is down.
+    If a node holds volumes, they are listed first, and at a terminal you are asked to confirm. If a machine
+    has left and joined again, its hostname selects the old node, which is down.
     """
 
     async def one(ref: str) -> None:

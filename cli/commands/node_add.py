@@ -29,8 +29,10 @@ def add(
 ) -> None:
     """Install pyswarm on servers over SSH, and join them to the cluster.
 
-    All servers are checked before any is changed. They get the version of this machine. A server on which a step fails
-    is left as it was, and one that is already a node of the cluster only gets the firewall rules."""
+    All servers are checked before any is changed. They get the version of pyswarm that this machine has. If a
+    step fails on a server, that server is left as it was. On a server that is already a node of the cluster,
+    only the firewall rules are applied.
+    """
     from cli.ssh import provisioning
 
     request = provisioning.Request(

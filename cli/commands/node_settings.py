@@ -26,7 +26,7 @@ _LISTS: Mapping[str, str] = {
     "generic_resource": "generic_resources",
     "engine_label": "engine_labels",
 }
-"""Maps a flag, without its `-add` or `-rm` suffix, to the setting that it changes."""
+"""Maps the name of a list flag, without its `-add` or `-rm` suffix, to the node setting that it changes."""
 _TITLES: Mapping[str, str] = {
     "metrics_addr": "Metrics Address",
     "docker_addr": "Docker Address",
@@ -61,14 +61,29 @@ options = option_set(
         metavar="HOST",
         help="Contact a host, domain or network without the proxy.",
     ),
-    click.option("--no-proxy-rm", multiple=True, metavar="HOST", help="Use the proxy for a host again."),
-    click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
-    click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
+    click.option(
+        "--no-proxy-rm",
+        multiple=True,
+        metavar="HOST",
+        help=("Remove a host, domain or network from the list of proxy exceptions."),
+    ),
+    click.option(
+        "--generic-resource-add",
+        multiple=True,
+        metavar="KIND=VALUE",
+        help=("Add a generic resource that the node offers, such as a GPU."),
+    ),
+    click.option(
+        "--generic-resource-rm",
+        multiple=True,
+        metavar="KIND",
+        help=("Remove a generic resource from the node."),
+    ),
     click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
     click.option("--engine-label-rm", multiple=True, metavar="KEY", help="Remove an engine label."),
     click.option("--log-format", type=click.Choice(("text", "json")), help="Format of the daemons' logs."),
 )
-"""The flags for these settings. Pass their values to `change`."""
+"""The click options for the per-node settings. Pass their values to `change`."""
 
 
 def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -87,7 +102,10 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
 
 
 def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
-    """Return a list or label mapping with entries added and removed. A resource is identified by its kind."""
+    """Return a list or label mapping with entries added and removed.
+
+    A generic resource is matched by its kind, such as `gpu`.
+    """
     rows = dict(present) if isinstance(present, Mapping) else _by_kind(present)
     for each in removed:
         if each.partition("=")[0] not in rows:

@@ -45,8 +45,11 @@ def login(server: str, username: str, password: str, password_stdin: bool) -> No
 
 
 def _check(server: str, username: str, password: str) -> None:
-    """Check a login from this machine. If that cannot reach the registry, ask the node, which may have a proxy or
-    allow the registry without TLS."""
+    """Verify registry credentials from this machine.
+
+    If this machine cannot reach the registry, ask the manager's node to verify them: it may have a proxy, or
+    allow the registry without TLS.
+    """
     from pyswarm.api.node_commands import CheckLogin
     from pyswarm.remote.node_client import ask
 

@@ -1,4 +1,4 @@
-"""`pyswarm secret`: see `cli.commands.secret_config`."""
+"""The `pyswarm secret` commands, which are implemented in `cli.commands.secret_config`."""
 
 from __future__ import annotations
 

@@ -164,7 +164,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
 async def promote(client: Client, name: str, **options: Any) -> None:
-    """Accept a service's canary now, and continue its update."""
+    """Accept the new version that a service is testing as a canary, and continue its update."""
     changed = await client.promote(await client.get(Service, name))
     click.echo(name)
     await converge(client, [changed.id], options)

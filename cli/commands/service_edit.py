@@ -33,7 +33,9 @@ def with_auth(spec: ServiceSpec) -> ServiceSpec:
 
 
 BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
-"""The spec that `create` starts from. Like Docker, it disables init unless --init is given."""
+"""The empty spec to which `service create` applies its flags. Like Docker, it disables the init process
+unless --init is given.
+"""
 
 
 @click.command(cls=GoCommand, context_settings={"allow_interspersed_args": False})

@@ -73,7 +73,7 @@ def swarm() -> None:
 @click.option(
     "--task-history-limit",
     type=int,
-    help="Number of stopped tasks to keep per slot; a negative value keeps all.",
+    help="Number of stopped tasks to keep per replica; a negative value keeps all.",
 )
 @connected
 async def update(

@@ -74,7 +74,10 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
     shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
     if trashed := sum(answer["trash"]["size"] for answer in answers if "trash" in answer):
-        warn(f"The volume trash takes another {human.decimal_size(trashed)}: see `pyswarm volume trash`.")
+        warn(
+            f"Removed volumes in the trash use another {human.decimal_size(trashed)}: see `pyswarm volume "
+            "trash`."
+        )
 
 
 async def _details(

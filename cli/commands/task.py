@@ -47,7 +47,7 @@ CONTAINERS = Layout(
 )
 COMMAND_WIDTH = 20
 MANAGERS = ("id", "node", "service", "desired-state")
-"""Filters that the managers evaluate; the client evaluates the rest."""
+"""The filters that are sent to the managers. The client applies all other filters itself."""
 
 
 Commands = tuple[Sequence[str], Sequence[str]]

@@ -70,7 +70,7 @@ class Rates:
 
 @dataclass(slots=True)
 class Watch:
-    """Tracks container stats between refreshes."""
+    """Keeps the containers' latest stats between screen refreshes."""
 
     _shares: Shares = field(default_factory=Shares)
     _rates: Rates = field(default_factory=Rates)
@@ -116,7 +116,11 @@ class Watch:
 
 
 def _node(node: Node, use: Use, whole: api.Use | None) -> Struct:
-    """Return a node's row. If its agent does not report the `whole` machine, show its containers' usage."""
+    """Return a node's row for `top`.
+
+    `whole` is the usage of the whole machine; if the agent does not report it, the row shows the total of the
+    node's containers.
+    """
     cpu, memory = (whole.cpu, whole.memory) if whole else (use.cpu, use.memory)
     scope = "" if whole else " (containers)"
     machine = node.description.resources

@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 LOOK = 0.2
 """Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
-"""Seconds that an unlocked manager may be idle without becoming ready."""
+"""Seconds to wait for an unlocked manager to become ready while it shows no activity."""
 BAR = 40
 FEW = 5
-"""Names of nodes that are up but have not rotated yet are shown only if there are at most this many."""
+"""The progress display names the nodes that have not rotated yet only if there are at most this many."""
 UNLOCK_HINT = """To unlock a swarm manager after it restarts, run the `pyswarm unlock`
 command and provide the following key:
 
@@ -47,11 +47,11 @@ class Rotation:
     """The progress of a root CA rotation."""
 
     digest: str
-    """Digest of the new root."""
+    """Digest of the new root CA certificate."""
     certificates: int
-    """Number of nodes with a certificate signed by the new root."""
+    """Number of nodes whose certificate is signed by the new root CA."""
     roots: int
-    """Number of nodes that trust only the new root."""
+    """Number of nodes that trust only the new root CA."""
     nodes: int
     waiting: tuple[str, ...] = ()
     """Names of the nodes that are down and hold up the rotation."""
@@ -114,8 +114,8 @@ def shown(rotation: Rotation) -> str:
 
 @click.command(cls=GoCommand)
 @click.option("--rotate", is_flag=True, help="Rotate the swarm CA.")
-@click.option("--ca-cert", type=click.Path(path_type=Path), help="PEM file of the root to rotate to.")
-@click.option("--ca-key", type=click.Path(path_type=Path), help="PEM file of that root's key.")
+@click.option("--ca-cert", type=click.Path(path_type=Path), help="PEM file of the new root CA certificate.")
+@click.option("--ca-key", type=click.Path(path_type=Path), help="PEM file of the new root CA's private key.")
 @click.option("--cert-expiry", type=DURATION, default=None, help="Validity period for new node certificates.")
 @click.option(
     "--external-ca",

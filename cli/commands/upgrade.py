@@ -45,11 +45,13 @@ async def upgrade(
 ) -> None:
     """Upgrade the cluster node by node: the other managers, then the workers, then the leader.
 
-    FILE is a Debian package or a wheel, and is sent to the nodes from here, with any Python packages that they lack.
-    VERSION is downloaded with apt or pip. Without either, the nodes get the version of this machine.
+    FILE is a Debian package or a wheel, and is sent to the nodes from this machine, with any Python packages
+    that they lack. VERSION is downloaded with apt or pip. Without either, the nodes get the version of
+    pyswarm that this machine has.
 
-    Containers keep running. Each node is checked before the next one starts, and is rolled back if the new version
-    does not become healthy."""
+    Containers keep running. Each node is checked before the next one starts, and is rolled back if the new
+    version does not become healthy.
+    """
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
     with tempfile.TemporaryDirectory() as name:
@@ -74,7 +76,7 @@ def _announce(steps: Sequence[Step], version: str, *, check: bool) -> None:
         click.echo(warning, err=True)
     names = ", ".join(step.name for step in steps)
     if not steps:
-        click.echo(f"Every node has {version}.")
+        click.echo(f"Every node already runs pyswarm {version}.")
     elif check:
         click.echo(f"{version} can be installed on {names}.")
     else:

@@ -55,7 +55,9 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
 
 @user.command()
 @click.argument("name", metavar="USER")
-@_role_option("viewer (default), operator or admin, for all stacks or only the listed ones. Can be repeated.")
+@_role_option(
+    "Role: viewer (default), operator or admin, for all stacks or only the listed ones. Can be repeated."
+)
 @_stdin_option
 def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
     """Create a user. The user signs in to the web UI with a password, and uses the command line with a context from

@@ -85,7 +85,7 @@ NO_CSI = "CSI volumes are not supported: a volume is stored on one node, or on a
 
 
 def _cluster_volumes(command: Any) -> Any:
-    """Add Docker's cluster volume flags, all of which are rejected."""
+    """Add Docker's flags for CSI cluster volumes to a command, so that using one gives a clear error."""
     names = ("availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing")
     for name in (*names, "topology-preferred", "topology-required", "type"):
         command = refused_option(f"--{name}", why=NO_CSI)(command)
@@ -166,7 +166,7 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
 
 
 def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
-    """Return the table fields that describe one copy."""
+    """Return the `volume ls` fields that describe a volume's data on one node."""
     if copy is None:
         return {"Node": "", "Size": "N/A", "LastWriter": ""}
     use = copy.use(volume)
@@ -202,7 +202,7 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
 @click.option(
     "--node",
     metavar="NODE",
-    help='Node that has the data; tasks that mount the volume run there ("" for any node).',
+    help='Node that has the volume\'s data; tasks that mount the volume run on that node ("" for any node).',
 )
 @refused_option("--availability", why=NO_CSI)
 @connected
@@ -224,7 +224,7 @@ async def update(client: Client, ref: str, node: str | None) -> None:
 
 
 def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:
-    """Describe the data that a volume's services will find on its new home node."""
+    """Describe the data that a volume's services will find on the node that the volume was just assigned to."""
     if copy is None:
         return "continues with the data on that node, or empty if there is none"
     if volume.started_from:
@@ -254,7 +254,7 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
 
 
 async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
-    """Wait for a move or restore, and show its current step and the elapsed time."""
+    """Wait for a volume move or restore to finish, showing its current step and the elapsed time."""
     if not detach:
         status = StatusLine(sys.stderr, current_app().clock)
         try:
@@ -283,7 +283,8 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
     for ref in refs:
         with failures.kept():
             found = await client.get(Volume, ref)
-            if (found.node_id, found.backups.at) not in made:  # else it came with an earlier one's group
+            # Skip a volume that was already backed up together with an earlier one.
+            if (found.node_id, found.backups.at) not in made:
                 found = await backed_up(client, found)
                 made.add((found.node_id, found.backups.at))
             click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
@@ -292,7 +293,10 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
 
 BACKUPS_LAYOUT = Layout(columns=("ID", "Time", "Created", "Notes"))
 repository_node_option = click.option(
-    "--node", default="", metavar="NODE", help="Node that reads the repository; the volume's home by default."
+    "--node",
+    default="",
+    metavar="NODE",
+    help=("Node that reads the backup repository (default: the node that holds the volume)."),
 )
 
 
@@ -351,20 +355,25 @@ async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
 @click.option("--snapshot", default=LATEST, show_default=True, help="Backup to restore.")
-@click.option("--node", default="", metavar="NODE", help="Node to restore it on; its home by default.")
+@click.option(
+    "--node",
+    default="",
+    metavar="NODE",
+    help=("Node to restore the volume on (default: the node that holds the volume)."),
+)
 @click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is restored.")
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
 @connected
 async def restore(client: Client, ref: str, snapshot: str, node: str, only: bool, detach: bool) -> None:
     """Restore a backup of a volume, together with the other volumes of its services.
 
-    The services keep running until the backups have been fetched, then restart on them. The previous content is kept as
-    a separate volume.
+    The services keep running until the backups have been fetched, then restart with the restored data. The
+    previous content is kept as a separate volume.
     """
     found = await client.restore(await client.get(Volume, ref), snapshot, node, only=only)
     for other in await client.volumes():
         if other.id != found.id and other.move is not None and other.move.group == found.id:
-            warn(f"{other.spec.name} is restored with it, to the same moment")
+            warn(f"volume {other.spec.name} is also restored, to the same point in time")
     await _wait_for_arrival(client, found, detach=detach)
 
 

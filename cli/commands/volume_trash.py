@@ -1,4 +1,4 @@
-"""`pyswarm volume trash`: list, restore and delete the volumes that pyswarm removed as a side effect."""
+"""`pyswarm volume trash`: list, restore and delete the volumes that pyswarm removed automatically."""
 
 from __future__ import annotations
 
@@ -21,12 +21,14 @@ LAYOUT = Layout(columns=("ID", "Node", "Volume", "Size", "Removed", "Reason"), q
 
 
 @click.command()
-@click.option("--restore", "restored", metavar="ID", help="Restore this entry as a named volume on its node.")
 @click.option(
-    "--name", default="", help="Name of the restored volume (default: its former name, or restored-ID)."
+    "--restore", "restored", metavar="ID", help=("Restore this trash entry as a named volume on its node.")
 )
-@click.option("--delete", "deleted", metavar="ID", multiple=True, help="Delete this entry permanently.")
-@click.option("--empty", is_flag=True, help="Delete all entries permanently.")
+@click.option(
+    "--name", default="", help="Name of the restored volume (default: its previous name, or restored-ID)."
+)
+@click.option("--delete", "deleted", metavar="ID", multiple=True, help="Delete this trash entry permanently.")
+@click.option("--empty", is_flag=True, help="Delete all trash entries permanently.")
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @format_option
 @quiet_option()
@@ -43,8 +45,9 @@ async def trash(
 ) -> None:
     """List the trash of all nodes, or restore a volume from it.
 
-    The trash holds data that pyswarm removed without being asked to, such as the anonymous volume of a replaced task.
-    Entries stay for up to 7 days; they go earlier when the trash is full or the disk is short of space.
+    The trash holds data that pyswarm removed without being asked to, such as the anonymous volume of a
+    replaced task. Entries stay for up to 7 days; they are deleted earlier when the trash is full or the disk
+    is short of space.
     """
     if (restored is not None) + bool(deleted) + empty > 1:
         raise Invalid("--restore, --delete and --empty cannot be combined")

@@ -55,7 +55,7 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
     )
     domains = await client.domains() if any(each.spec.domains for each in known.services.values()) else ()
     repositories: Sequence[GitSource] = ()
-    with suppress(PyswarmError):  # managers before 0.3.0 do not know the question
+    with suppress(PyswarmError):  # managers older than 0.3.0 do not have this RPC
         repositories = await client.git_sources()
     return Cluster(
         known=known,

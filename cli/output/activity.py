@@ -14,21 +14,21 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
 
 _REDRAW = 0.2
-"""Seconds between two drawings."""
+"""Seconds between redraws of the progress display."""
 _STEP = re.compile(r"(?:\[(\d+)/(\d+)\] )?STEP (\d+/\d+): (.*)")
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x1f\x7f-\x9f]")
 
 
 @dataclass(slots=True, eq=False)
 class Activity:
-    """The state of one build or pull, as its output tells it."""
+    """The progress of one build or pull, parsed from its output."""
 
     title: str
     step: str = ""
     last_line: str = ""
 
     def see(self, line: str) -> bool:
-        """Take a line of output. Returns whether it begins a step."""
+        """Update the progress from one line of output. Returns whether the line starts a new step."""
         line = " ".join(_CONTROL.sub("", line.replace("\t", " ")).split())
         found = _STEP.fullmatch(line)
         if found is None:
@@ -47,7 +47,7 @@ class Activity:
 
 
 _running: list[tuple[Activity, float]] = []
-"""The activities that share the terminal, each with its start time."""
+"""The builds and pulls that are currently shown on the terminal, each with its start time."""
 
 
 def is_interactive() -> bool:
@@ -57,8 +57,11 @@ def is_interactive() -> bool:
 
 @asynccontextmanager
 async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], None]]:
-    """Yield the function that takes the output's lines. A terminal shows them in a block that is redrawn, and erased at
-    the end; anything else gets one line per step, with the title while other activities run too."""
+    """Show the progress of a build or pull, and yield a function to call with each line of its output.
+
+    On a terminal, the progress is redrawn in place and erased at the end. Otherwise one line is printed per
+    step, prefixed with `title` while other builds or pulls are running too.
+    """
     state, started = Activity(title), clock.monotonic()
 
     def see(line: str) -> None:
@@ -87,8 +90,10 @@ async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], N
 
 
 def _draw(lines: list[str]) -> None:
-    """Replace everything below the cursor, and return the cursor there. Wrapping is off meanwhile, because a line with
-    wide characters may not fit."""
+    """Redraw the screen below the cursor with `lines`, and move the cursor back to where it was.
+
+    Line wrapping is turned off while drawing, because a line with wide characters may not fit.
+    """
     back = f"\x1b[{len(lines)}A" if lines else ""
     body = "".join(f"{line}\x1b[K\n" for line in lines)
     sys.stderr.write(f"\r\x1b[?7l{body}\x1b[J{back}\x1b[?7h")

@@ -29,8 +29,10 @@ class Failures:
 
     @contextmanager
     def kept(self, of: str = "") -> Generator[None]:
-        """Catch an error raised in the block and save it for `finish`. `of` is a name to prefix to an error that lacks
-        one."""
+        """Catch an error raised in the block and save it for `finish`.
+
+        `of` is the object's name, which is prefixed to an error that does not mention it.
+        """
         try:
             yield
         except self._kinds as error:

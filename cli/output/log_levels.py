@@ -58,7 +58,7 @@ class Threshold:
     def __init__(self, level: str) -> None:
         self._least = _WORDS[level]
         self._passing: set[Hashable] = set()
-        """The sources whose most recent line passed."""
+        """The log sources whose most recent line passed the filter."""
 
     def passes(self, source: Hashable, line: str) -> bool:
         """Return whether to show the line. Call it for every line, in the order in which `source` wrote them."""

@@ -23,7 +23,7 @@ BAR = 30
 
 
 async def wait(client: Client, what: Wait, clock: Clock) -> None:
-    """Show how far the services are until they have converged; see `converged` for what it raises."""
+    """Show the services' progress until they have converged. Raises the same errors as `converged`."""
     view = _view(sys.stderr, what.quiet)
     try:
         await converged(client, what, clock, view)
@@ -32,7 +32,7 @@ async def wait(client: Client, what: Wait, clock: Clock) -> None:
 
 
 class _View:
-    """Shows nothing: `--quiet`."""
+    """The base progress display, which shows nothing. It is used for `--quiet`."""
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         del found, waiting
@@ -45,7 +45,9 @@ class _View:
 
 
 class _Lines(_View):
-    """Prints a line whenever a service changes, but not for each tick of a restart countdown."""
+    """A progress display that prints a line whenever a service's status changes, but not for each tick of a
+    restart countdown.
+    """
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
@@ -70,7 +72,7 @@ class _Lines(_View):
 
 
 class _Bars(_View):
-    """A block of lines that is drawn over itself."""
+    """A progress display for terminals, with one bar per service that is redrawn in place."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
@@ -114,7 +116,9 @@ def bar(done: int, desired: int, width: int = BAR) -> str:
 
 
 def block(found: Sequence[Progress], waiting: float, width: int, height: int) -> list[str]:
-    """The lines to draw: a bar per service, what its slots wait for, and the wait for stability."""
+    """Return the lines of the progress display: a bar per service, the reasons why tasks are pending, and the
+    countdown of the stability check.
+    """
     name = max((len(each.name) for each in found), default=0)
     lines: list[str] = []
     spare = height - len(found)

@@ -67,8 +67,10 @@ def tasks(
     full: bool = False,
     indent: bool = True,
 ) -> list[Struct]:
-    """Return the rows of `ps`, sorted by name with each slot's newest task first. With `indent`, a slot's older tasks
-    are indented below it."""
+    """Return the rows of `ps`, sorted by name with each replica's newest task first.
+
+    With `indent`, a replica's older tasks are indented below the newest.
+    """
     ordered = sorted(found, key=lambda t: (human.natural(task_name(t, resolve)), -t.meta.created_at, t.id))
     shown: list[Struct] = []
     before = ""

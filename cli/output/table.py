@@ -39,7 +39,7 @@ class Layout:
         return self.headers.get(name, re.sub("(?<=[a-z])(?=[A-Z])", " ", name).upper())
 
     def showing(self, *columns: str) -> Layout:
-        """Return the same layout with different default columns."""
+        """Return a copy of this table layout with different default columns."""
         return replace(self, columns=columns, others=(*self.columns, *self.others))
 
     @property
@@ -48,7 +48,10 @@ class Layout:
 
 
 def row(labels: Mapping[str, str] | None = None, **fields: Any) -> Row:
-    """Build a row. Passing `labels` adds the field Labels (`a=b,c=d`) and the method Label."""
+    """Build a table row from named fields.
+
+    Passing `labels` adds the template field `.Labels` (`a=b,c=d`) and the method `.Label`.
+    """
     values = dict(fields)
     if labels is not None:
         values["Labels"] = ",".join(f"{key}={labels[key]}" for key in sorted(labels))
@@ -163,8 +166,11 @@ def _measure(
 
 
 def inspected(elements: Sequence[Struct], format: str = "", *, strict: bool = False) -> str:
-    """Render the output of `inspect`. With `strict` a missing key is an error, as it is in Docker for the types whose
-    templates fall back to the raw response (networks, volumes, images)."""
+    """Render the output of `inspect`.
+
+    With `strict`, a template that refers to a missing key is an error, as in Docker for networks, volumes and
+    images.
+    """
     if not format:
         return to_json(list(elements), indent=4) + "\n"
     if format == "yaml":

@@ -28,7 +28,7 @@ _KEYS = (
 
 
 def address(text: str) -> str:
-    """Return the canonical form of `HOST[/PATH]`, as `Route.address` has it."""
+    """Normalize `HOST[/PATH]` to the form that `Route.address` uses."""
     host, path = split_address(text)
     return Route(host=host, path=path).address
 

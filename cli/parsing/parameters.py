@@ -12,7 +12,9 @@ from pyswarm.errors import Invalid
 
 
 class Parsed(click.ParamType):  # pyright: ignore[reportMissingTypeArgument] - generic only since click 8.4
-    """A parameter type parsed by one of our own functions. A value that it rejects is a usage error."""
+    """A click parameter type that converts its value with a given function. A value that the function rejects
+    is a usage error.
+    """
 
     def __init__(self, name: str, read: Callable[[str], Any]) -> None:
         self.name = name

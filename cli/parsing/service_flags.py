@@ -51,10 +51,10 @@ class _List:
     help: str
     short: str = ""
     of: Kind | None = None
-    """The kind of object that its values name, for shell completion."""
+    """The kind of object that the flag's values name, for shell completion."""
 
     def option(self, *names: str, help: str) -> Callable[[Any], Any]:
-        """Return one of the click options for this flag."""
+        """Return the click option for one form of this flag: `--NAME`, `--NAME-add` or `--NAME-rm`."""
         return click.option(
             *names, multiple=True, help=help, shell_complete=complete(self.of) if self.of else None
         )
@@ -89,7 +89,7 @@ _COUNT = click.IntRange(min=0)
 
 
 def _scalars() -> list[Callable[[Command], Command]]:
-    """Return the options that create and update share."""
+    """Return the options that `service create` and `service update` share."""
     option = click.option
     update: list[Callable[[Any], Any]] = []
     for kind in ("update", "rollback"):
@@ -130,11 +130,19 @@ def _scalars() -> list[Callable[[Command], Command]]:
         option("--endpoint-mode", type=click.Choice(("vip", "dnsrr")), help="Endpoint mode (default vip)"),
         option("--entrypoint", help="Overwrite the default ENTRYPOINT of the image"),
         option("--health-cmd", help="Command to run to check health"),
-        option("--health-interval", type=DURATION, help="Time between running the check"),
+        option("--health-interval", type=DURATION, help="Time between health checks"),
         option("--health-retries", type=_COUNT, help="Consecutive failures needed to report unhealthy"),
-        option("--health-start-interval", type=DURATION, help="Time between checks during the start period"),
-        option("--health-start-period", type=DURATION, help="Start period before counting retries"),
-        option("--health-timeout", type=DURATION, help="Maximum time to allow one check to run"),
+        option(
+            "--health-start-interval",
+            type=DURATION,
+            help=("Time between health checks during the start period"),
+        ),
+        option(
+            "--health-start-period",
+            type=DURATION,
+            help=("Time for the container to start before failed health checks count"),
+        ),
+        option("--health-timeout", type=DURATION, help="Maximum time to allow one health check to run"),
         option("--hostname", help="Container hostname"),
         option("--init/--no-init", default=None, help="Use an init inside each container to reap processes"),
         option("--isolation", hidden=True),
@@ -238,7 +246,9 @@ class Flags:
         return self._given.get(f"{name}_rm") or ()
 
     def changed(self, fields: Mapping[str, str]) -> dict[str, Any]:
-        """Return keyword arguments for `replace`, mapping attribute to value for each flag that was given."""
+        """Return keyword arguments for `dataclasses.replace`: the spec attribute and new value for each flag
+        that was given.
+        """
         return {field: self[flag] for field, flag in fields.items() if self[flag] is not None}
 
 
@@ -426,7 +436,10 @@ def _hosts(hosts: tuple[str, ...], flags: Flags) -> tuple[str, ...]:
 
 
 def _files(refs: tuple[Any, ...], flags: Flags, kind: str) -> tuple[Any, ...]:
-    """Apply the flags to secret or config references. A reference is removed by source name and replaced by target."""
+    """Apply the add and remove flags to a service's secrets or configs.
+
+    A removal matches the source name, and an addition replaces a reference with the same target.
+    """
     kept = tuple(ref for ref in refs if ref.source_name not in flags.removing(kind))
     added = values.references(flags.adding(kind), kind)
     targets = [ref.target for ref in added]

@@ -45,7 +45,7 @@ MISTAKES = [
     ("service rollback web", "no previous version", "roll back to"),
     ("node update --availability drained alpha", "'drained' is not one of", "'drain'"),
     ("secret create password", "standard input is empty", "specify a file"),
-    ("restart web", "a container belongs to its service", "pyswarm service update --force"),
+    ("restart web", "a container is managed by its service", "pyswarm service update --force"),
     ("node drain alpha", "No such command 'drain'", "'update --availability drain'"),
     ("service restart web", "No such command 'restart'", "'update --force'"),
     ("why wbe", "No such service", "did you mean web?"),

@@ -587,7 +587,7 @@ def test_a_namespace_can_be_shared_by_the_name_of_a_container(stack: Convert) ->
 
 
 def test_dnsrr_cannot_publish_in_ingress(stack: Convert) -> None:
-    with pytest.raises(ComposeErrors, match="endpoint_mode dnsrr has no address"):
+    with pytest.raises(ComposeErrors, match="endpoint_mode dnsrr has no virtual IP"):
         stack("services: {a: {image: x, ports: ['80:80'], deploy: {endpoint_mode: dnsrr}}}")
 
 
@@ -611,7 +611,7 @@ def test_a_fixed_address_with_several_replicas_causes_a_warning(stack: Convert) 
     specs = stack(
         "services: {a: {image: x, scale: 2, networks: {n: {ipv4_address: 10.0.0.5}}}}\nnetworks: {n: }"
     )
-    assert "can be given to one task only" in specs.warnings[0].message
+    assert "can be used by only one task" in specs.warnings[0].message
 
 
 @pytest.mark.parametrize("image", ["Not Valid", "UPPER", "a//b", "a:b:c", "", "a@sha256:1", "-a"])
@@ -728,7 +728,7 @@ def test_a_service_is_built_after_its_base_images(stack, tmp_path):
     "other", ["{image: x}", "{build: {context: ., additional_contexts: {c: 'service:a'}}}"]
 )
 def test_a_base_service_without_a_build_is_an_error(stack, other):
-    with pytest.raises(ComposeErrors, match=r'compose.yml:\d+:\d+: .*has no "build" that can run before'):
+    with pytest.raises(ComposeErrors, match=r"compose.yml:\d+:\d+: .*cannot be a build context"):
         stack(
             f"services:\n  a: {{build: {{context: ., additional_contexts: {{c: 'service:b'}}}}}}\n  b: {other}\n"
         )

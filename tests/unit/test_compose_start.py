@@ -104,7 +104,7 @@ def test_an_uploaded_project_reads_only_its_own_files(tmp_path):
         f"include: [{secret}]",
     ):
         files = MemoryDisk({**given, "/given/compose.yml": text.encode()})
-        with pytest.raises(ComposeErrors, match="not among the files that were given"):
+        with pytest.raises(ComposeErrors, match="not among the uploaded files"):
             load_project(["/given/compose.yml"], environ={}, disk=files)
     config = f"services: {{a: {{image: x, configs: [c]}}}}\nconfigs: {{c: {{file: {secret}}}}}"
     files = MemoryDisk({"/given/compose.yml": config.encode()})

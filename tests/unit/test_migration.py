@@ -508,7 +508,7 @@ def test_an_edited_file_is_not_overwritten(migrate: Manager, tmp_path: Path) -> 
         (["--volume-node=none=m1"], 1, "Docker has no volume none"),
         (["--volume-node=data"], 2, "use VOLUME=NODE"),
         (["--docker-socket=docker.sock"], 2, "not an absolute path"),
-        (["--apply", "--back"], 2, "exclude each other"),
+        (["--apply", "--back"], 2, "cannot be used together"),
         (["--discard-changes"], 2, "needs --back"),
     ],
 )

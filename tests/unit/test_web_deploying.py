@@ -53,7 +53,7 @@ async def test_referenced_files_come_from_the_upload_or_are_reported_missing(tmp
     async with page_over(tmp_path) as page:
         found = await page("POST", "/api/compose/check", sent(SHOP))
         assert found["missing"] == ["app.env"]
-        assert found["problems"][0]["text"].startswith("cannot read app.env: it is not among the files")
+        assert found["problems"][0]["text"].startswith("cannot read app.env: the file is not among")
         files = {"compose.yml": SHOP, "app.env": {"base64": "QT0x"}}
         found = await page("POST", "/api/compose/check", {"stack": "shop", "files": files})
         assert (found["problems"], found["missing"], found["services"]) == ([], [], ["store", "web"])
