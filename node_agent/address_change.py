@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 _ANY_PORT = 9
 _ANSWER = 1.0
-"""Timeout in seconds for connecting to another manager."""
+"""Timeout in seconds for testing the connection to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
 """Name prefixes of the interfaces that serve containers and virtual machines."""
 LOOKS = {"worker": 1, "manager": 5}
@@ -54,9 +54,11 @@ def towards(managers: Iterable[str]) -> str:
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
-    """Return the settings to change because the node's data path address is gone; empty if there are none.
+    """Return the address settings that must change because the machine no longer has the node's data path
+    address. The result is empty if nothing must change.
 
-    May block for a while if the address is gone."""
+    May block for a while if the address is gone.
+    """
     if is_here(config.data_path_addr):
         return {}
     now = towards(config.managers)
@@ -100,8 +102,10 @@ def own_addresses(config: NodeConfig) -> set[str]:
 
 
 def restart_daemons(config: NodeConfig) -> None:
-    """Terminate this process and the manager's, because all their components use the old address. Both are restarted
-    immediately."""
+    """Terminate the agent and the manager process, because all their components use the node's old address.
+
+    Both are restarted immediately.
+    """
     log.warning("this node's address has changed to %s: restarting its daemons", config.data_path_addr)
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):

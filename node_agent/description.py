@@ -50,8 +50,11 @@ def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescr
 
 
 def subnets_differ(reported: Iterable[str], current: Iterable[str]) -> bool:
-    """Return whether the machine's subnets must be reported again. Subnets of labs are ignored: they change often, and
-    lie in a range that no address pool uses (RFC 2544)."""
+    """Return whether the machine's subnets have changed and must be reported again.
+
+    The subnets of `pyswarm lab` are ignored: they change often, and lie in a range that no address pool uses
+    (RFC 2544).
+    """
     changed = map(ipaddress.ip_network, set(reported) ^ set(current))
     return any(subnet.network_address not in _TEST_NETWORKS for subnet in changed)
 
@@ -76,5 +79,8 @@ def generic_resource(text: str) -> GenericResource:
 
 
 def _is_dockers_socket(path: Path) -> bool:
-    """Return whether there is a socket, other than a manager's own, which ends when the manager is demoted."""
+    """Return whether `path` is the socket of a real Docker daemon.
+
+    A pyswarm manager's own socket does not count, because it disappears when the manager is demoted.
+    """
     return path.is_socket() and path.resolve().parent != RUN_DIR

@@ -33,7 +33,9 @@ STOP_AFTER, GRACE, KILL_AFTER = 0.5, 0.25, 0.9
 
 
 class Fence:
-    """Tracks the last contact with a manager, stops fenced tasks, and keeps the watchdog up to date and running."""
+    """Stops tasks that may fail over to another node when contact with the managers is lost, and keeps the
+    watchdog process running and informed.
+    """
 
     def __init__(
         self,
@@ -43,7 +45,9 @@ class Fence:
         stop: Callable[[str, float], None],
         kill_command: Callable[[Task], list[str]],
     ) -> None:
-        """`directory` outlives the agent but not a reboot. `stop` stops a task, by force after the given seconds."""
+        """Create the fence. `directory` holds the watchdog's files, and survives an agent restart but not a
+        reboot. `stop` stops a task, killing it after the given number of seconds.
+        """
         self._directory = directory
         self._tasks = tasks
         self._volumes = volumes
@@ -57,12 +61,12 @@ class Fence:
             self._since = float((directory / HEARD).read_text())
 
     def hear(self) -> None:
-        """Note that a manager has answered."""
+        """Record the current time as the last contact with a manager."""
         self._since = uptime()
         self._write(HEARD, str(self._since))
 
     def task_changed(self) -> None:
-        """Check now, so that the watchdog knows a task before its container starts."""
+        """Run the fencing check now, so that the watchdog knows about a new task before its container starts."""
         self._changed.set()
 
     async def run(self) -> None:
@@ -74,23 +78,25 @@ class Fence:
                     await self._changed.wait()
 
     def check(self) -> None:
-        """Stop the tasks that may soon start elsewhere, and list all fenced tasks for the watchdog."""
+        """Stop the tasks that may soon fail over to another node, and write the list of all tasks with
+        failover for the watchdog.
+        """
         volumes = [volume for volume in self._volumes() if volume.spec.failover is not None]
         tasks = self._tasks() if volumes else {}
         for id, failover in to_stop(tasks.values(), volumes, uptime() - self._since):
             self._stop(id, failover * GRACE)
         fenced: dict[str, Fenced] = {}
         for id, failover in failover_times(tasks.values(), volumes):
-            with suppress(PyswarmError):  # its runtime is not installed, so it never starts
+            with suppress(PyswarmError):  # the task's OCI runtime is not installed, so the task never starts
                 fenced[id] = {"limit": failover * KILL_AFTER, "kill": self._kill_command(tasks[id])}
         self._arm(fenced)
 
     def forbids(self, task_id: str) -> bool:
-        """Return whether the task must not run now, because it may soon start elsewhere."""
+        """Return whether the task must not run now, because it may soon fail over to another node."""
         return task_id in dict(to_stop(self._tasks().values(), self._volumes(), uptime() - self._since))
 
     def disarm(self) -> None:
-        """Stop the watchdog, once no container is left."""
+        """Stop the watchdog process. Call this only when no container is left."""
         (self._directory / FENCED).unlink(missing_ok=True)
         if pid := supervisor.holder(self._directory / LOCK):
             with suppress(ProcessLookupError):
@@ -129,5 +135,7 @@ def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable
 
 
 def to_stop(tasks: Iterable[Task], volumes: Iterable[Volume], away: float) -> Iterable[tuple[str, float]]:
-    """Return the entries of `failover_times` whose tasks must stop after `away` seconds without contact."""
+    """Return the tasks that must be stopped after `away` seconds without contact with a manager, each with
+    its failover time.
+    """
     return [(id, failover) for id, failover in failover_times(tasks, volumes) if away > failover * STOP_AFTER]

@@ -1,8 +1,10 @@
-"""Enforces the fence when the agent does not: `python -m node_agent.fence_watchdog DIRECTORY`.
+"""A watchdog process that enforces fencing when the agent cannot: `python -m node_agent.fence_watchdog
+DIRECTORY`.
 
-The agent may be stopped, hung or crashing while its containers keep running. So it lists the containers that must not
-outlive its contact with the managers in `fenced.json`, and starts this process, which kills each one at its deadline
-and exits when none is left. It imports almost nothing, because it runs as long as such a container does.
+The agent may be stopped, hung or crashing while its containers keep running. So the agent lists in
+`fenced.json` the containers that must stop when contact with the managers is lost, and starts this process.
+It kills each listed container at its deadline, and exits when none is left. It imports almost nothing,
+because it stays in memory as long as such a container runs.
 """
 
 from __future__ import annotations
@@ -18,27 +20,35 @@ from typing import TypedDict
 from pyswarm.host import supervisor
 
 HEARD, FENCED, LOCK = "heard", "fenced.json", "fence.lock"
-"""Files in the agent's run directory: the time of the last contact, the containers by task id, this process's lock."""
+"""Files in the agent's run directory: the time of the last contact with a manager, the containers to watch by
+task id, and the watchdog's lock.
+"""
 POLL = 1.0
 KILL_TIMEOUT = 10.0
 
 
 class Fenced(TypedDict):
-    """A container that the watchdog guards."""
+    """A container that the watchdog must kill if contact with the managers is lost."""
 
     limit: float
-    """Seconds without contact after which it is killed."""
+    """Seconds without contact with a manager after which the container is killed."""
     kill: list[str]
-    """The command that kills it."""
+    """The command line that kills the container."""
 
 
 def uptime() -> float:
-    """Read the clock that cannot be set and that keeps counting while the machine sleeps."""
+    """Return the seconds since boot (CLOCK_BOOTTIME).
+
+    This clock cannot be set, and keeps counting while the machine is suspended.
+    """
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def watch(directory: Path) -> None:
-    """Kill overdue containers. Returns when no listed container is left."""
+    """Kill each listed container once the managers have been unreachable for longer than its limit.
+
+    Returns when no listed container is left.
+    """
     killed: set[str] = set()
     while True:
         try:

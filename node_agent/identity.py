@@ -46,8 +46,11 @@ class Identity:
         changed: Callable[[], None],
         clock: Clock,
     ) -> None:
-        """`config` returns the node's current settings, and `take_role` stores a new role in them. `renew` requests a
-        certificate from the CA. `changed` is called after the certificate or the role has changed."""
+        """Create the manager of the node's identity.
+
+        `config` returns the node's current settings, and `take_role` stores a new role in them. `renew`
+        requests a certificate from the CA. `changed` is called after the certificate or the role has changed.
+        """
         self._config = config
         self._take_role = take_role
         self._renew = renew
@@ -99,10 +102,10 @@ class Identity:
             await self._new_certificate(role)
             self._take_role(role)
             config = self._config()
-            # Before the manager's files are deleted: autolock may keep the key among them.
+            # Save the key before the manager's files are deleted: with autolock it may be stored among them.
             self._keep_key(config)
             await asyncio.to_thread(daemons.follow_role, config)
-            # Again afterwards, because the manager may have locked the key again before it stopped.
+            # Save the key again, because the manager may have encrypted it again before it stopped.
             self._keep_key(config)
             self._changed()
         elif self._due(config):
@@ -113,12 +116,12 @@ class Identity:
 
     @staticmethod
     def _keep_key(config: NodeConfig) -> None:
-        """Store a worker's key in its plain file: autolock applies only to managers."""
+        """Store the node's private key unencrypted, as a worker needs it: autolock applies only to managers."""
         if config.role == "worker":
             keep_node_key(config.certs / "node.key")
 
     def _trust(self, config: NodeConfig) -> bool:
-        """Store the roots that the managers sent, and return whether they changed."""
+        """Store the trusted root CA certificates that the managers sent, and return whether they changed."""
         roots = self._roots
         if not roots or config.cert("ca.pem").decode() == roots:
             return False
@@ -140,10 +143,12 @@ class Identity:
         return self._clock.now() >= pki.renewal_time(who, self._chance)
 
     def _elsewhere(self, config: NodeConfig, cert: bytes) -> bool:
-        """Return whether a manager's certificate lacks its current address, which the managers already know.
+        """Return whether this manager's certificate must be renewed because it lacks the node's new address.
 
-        The other managers' etcd would reject connections from that address. Renewal is requested only once per address,
-        because an external CA may choose the names itself."""
+        The other managers' etcd would reject connections from that address. Renewal is requested only after
+        the managers have recorded the address, and only once per address, because an external CA may choose
+        the certificate's names itself.
+        """
         address = config.advertise_addr
         known = self._node is not None and self._node.status.addr == address
         return (
@@ -154,9 +159,11 @@ class Identity:
         )
 
     def _void(self, who: pki.Identity, role: str) -> bool:
-        """Return whether the certificate is for the wrong role or is no longer valid to the managers.
+        """Return whether this node's certificate is for the wrong role, or is no longer the one that the
+        managers accept.
 
-        They may have revoked it, or issued a newer one that never arrived here."""
+        The managers may have revoked it, or issued a newer one that never reached this node.
+        """
         node = self._node
         if node is None or node.spec.role != role:
             return False
@@ -174,7 +181,7 @@ class Identity:
         if self._node is not None:
             serial = pki.identity(answer.cert.encode()).serial
             self._node = replace(self._node, certificate_serial=serial)
-        log.info("this node has a new certificate, as a %s", role)
+        log.info("this node has a new certificate, for the role %s", role)
 
 
 def wanted_role(node: Node | None, now: str) -> str:
@@ -196,7 +203,9 @@ def with_trust(said: NodeDescription, config: NodeConfig) -> NodeDescription:
 
 
 def _store_roots(config: NodeConfig, roots: bytes) -> str:
-    """Return the roots that this manager's etcd trusts, or "" if they are the same as the node's."""
+    """Return the root CA certificates that this manager's etcd trusts, or "" if they are the same as the
+    node's.
+    """
     if config.role != "manager":
         return ""
     try:

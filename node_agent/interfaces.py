@@ -39,7 +39,9 @@ class Paths:
 
     @property
     def docker_relay(self) -> Path:
-        """The socket on which a worker relays connections to the managers' Engine API, if its containers may use it."""
+        """The path of the socket on which a worker relays connections to the managers' Engine API, if its
+        containers may use that API.
+        """
         return self.run / "docker" / "docker.sock"
 
     @property
@@ -50,7 +52,7 @@ class Paths:
 
     @property
     def access_log(self) -> Path:
-        """The proxy's log of requests, one JSON object per line."""
+        """The path of the HTTP proxy's access log, which has one JSON object per line."""
         return self.state / "proxy" / "access.log"
 
     def task_state(self, task_id: str) -> Path:
@@ -72,7 +74,7 @@ class Paths:
         return self.task_run(task_id) / "mounts" / "shm"
 
     def netns(self, task_id: str) -> Path:
-        """File onto which the task's network namespace is bind mounted."""
+        """Return the file onto which the task's network namespace is bind mounted."""
         return self.run / "netns" / task_id
 
 
@@ -116,7 +118,10 @@ class BindMount:
 
 
 def shared_memory(place: Path) -> BindMount:
-    """Return the /dev/shm mount of a task's `Paths.shm`, for its own container or one that joins its IPC namespace."""
+    """Return the /dev/shm bind mount for a container that shares an IPC namespace.
+
+    `place` is the owning task's `Paths.shm` directory.
+    """
     return BindMount(source=str(place), target="/dev/shm", options=("bind", "nosuid", "nodev", "noexec"))
 
 
@@ -140,7 +145,7 @@ class Launch:
     mounts: Sequence[BindMount] = ()
     """Volumes, binds, tmpfs, secrets, configs, /etc/hosts, /etc/hostname, /etc/resolv.conf, in mount order."""
     netns: Path | None = None
-    """None runs in the host's network namespace (`network_mode: host`)."""
+    """The container's network namespace, or None for the host's (`network_mode: host`)."""
     hostname: str = ""
     env: Sequence[str] = ()
     """Variables that override the image's and are overridden by the spec's (HOSTNAME, DOCKER_RESOURCE_*)."""
@@ -164,7 +169,7 @@ class ExecRequest:
     env: tuple[str, ...] = ()
     user: str = ""
     groups: tuple[str, ...] = ()
-    """The groups that the container's spec adds to every user, and so to `user`."""
+    """The supplementary groups from the container's spec (`group_add`), which also apply to `user`."""
     working_dir: str = ""
     tty: bool = False
     stdin: bool = False
@@ -216,13 +221,19 @@ class RuntimePort(Protocol):
         ...
 
     async def known(self) -> Sequence[str]:
-        """Return the sorted ids of the tasks that have a container here, running or exited. Used for adoption."""
+        """Return the sorted ids of the tasks that have a container on this node, running or exited.
+
+        A restarted agent uses them to adopt the containers.
+        """
         ...
 
     async def exec(
         self, task_id: str, request: ExecRequest, stdin: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
-        """Run a command in the container; ends with an `exit` event. Cancelling kills it."""
+        """Run a command in the container, and yield its output followed by an `exit` event.
+
+        Cancelling kills the command.
+        """
         ...
 
     async def attach(
@@ -305,19 +316,22 @@ class StoragePort(Protocol):
         ...
 
     async def known(self) -> Sequence[str]:
-        """Return the sorted ids of the tasks that have files or mounts here."""
+        """Return the sorted ids of the tasks that have files or mounts on this node."""
         ...
 
 
 class ProxyPort(Protocol):
-    """Serves the cluster's domains on this node."""
+    """The interface to this node's HTTP reverse proxy, which serves the cluster's domains."""
 
     def take(self, table: ProxyTable) -> None:
-        """Start serving this complete table. The ingress network's table must have been applied."""
+        """Replace the proxy's routes with this complete routing table.
+
+        The ingress network must already be configured.
+        """
         ...
 
     async def settled(self) -> bool:
-        """Wait until the last table is in effect. Returns False if that takes too long."""
+        """Wait until the most recent routing table is in effect. Returns False if that takes too long."""
         ...
 
     async def remove(self) -> None:
@@ -358,11 +372,13 @@ class NetworkPort(Protocol):
         ...
 
     async def repair(self) -> Sequence[str]:
-        """Correct any drift of the kernel from the applied tables, and return a description of each fix for the log."""
+        """Correct any differences between the kernel's network state and the applied tables, and return a
+        description of each fix for the log.
+        """
         ...
 
     async def known(self) -> Sequence[str]:
-        """Return the sorted ids of the tasks that have a network namespace here."""
+        """Return the sorted ids of the tasks that have a network namespace on this node."""
         ...
 
     async def stop(self, *, remove: bool) -> None:

@@ -85,7 +85,7 @@ log = logging.getLogger(__name__)
 ROTATE_PERIOD = 1.0
 """Seconds between checks of the container logs' sizes."""
 IDLE_PERIOD = 5.0
-"""Replaces ROTATE_PERIOD on a node without tasks."""
+"""Seconds between log rotation checks on a node without tasks, instead of ROTATE_PERIOD."""
 COLLECT_PERIOD = 300.0
 TRASH_PERIOD = 5.0
 WIREGUARD_PERIOD = 60.0
@@ -94,7 +94,9 @@ SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
-"""Seconds; the same lifetime as Swarm's keys for encrypted networks."""
+"""Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same
+lifetime.
+"""
 LACK_PAUSE = 1.0
 """Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]
@@ -336,8 +338,10 @@ class Agent:
         )
 
     def _keep(self, **changes: Any) -> None:
-        """Persist settings that changed at run time (`Any` because their types differ). If the settings file is
-        damaged, it is replaced with the agent's current settings."""
+        """Save node settings that changed at run time (typed `Any` because their types differ).
+
+        If the settings file is damaged, it is replaced with the agent's current settings.
+        """
         try:
             self._config = nodeconfig.update(self._config.state, **changes)
         except (Fatal, OSError) as error:
@@ -370,7 +374,10 @@ class Agent:
             ended = f"this node's certificate expired {human.duration(late).lower()} ago"
             way = "run `pyswarm leave --force` and join again"
             if self._config.role == "manager":
-                way += ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` on one"
+                way += (
+                    ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` "
+                    "on one manager"
+                )
             found = Trouble(f"{ended}, so the managers reject it: {way}", lasting=True)
         else:
             found = Trouble(str(reason), lasting=isinstance(reason, Removed))
@@ -444,8 +451,10 @@ class Agent:
             self._runtime.close()
 
     async def _sweep_trash(self) -> None:
-        """Keep the trash within its limits. This runs more often than image collection, so space is freed from the
-        trash first."""
+        """Periodically keep the volume trash within its limits.
+
+        This runs more often than image garbage collection, so that space is freed from the trash first.
+        """
         while True:
             await asyncio.sleep(in_step(TRASH_PERIOD))
             if not self._storage.trash.empty:
@@ -541,7 +550,10 @@ async def lasting(part: Part) -> None:
         except* OSError as group:
             if not all(map(lacking, telemetry.leaves(group))):
                 raise
-            log.warning("the node ran out of a resource, will retry: %s", next(telemetry.leaves(group)))
+            log.warning(
+                "the node ran out of file descriptors, processes, memory or disk space; will retry: %s",
+                next(telemetry.leaves(group)),
+            )
         await asyncio.sleep(LACK_PAUSE)
 
 

@@ -53,12 +53,16 @@ log = logging.getLogger(__name__)
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 8.0
 LASTED = 1.0
-"""If a session lasted this many seconds, its end restarts the leader search. Shorter ones get a backoff."""
+"""After a session that lasted this many seconds, the search for the leader starts again immediately. After a
+shorter one, the agent backs off.
+"""
 STATUS_BATCH = 0.005
 """Seconds that a status report waits to be batched with others."""
 PASSING_BATCH = 0.1
-"""The batching delay for states before RUNNING, which are only displayed. Most tasks are running by then, so a start
-costs one report, one store write and one update of the nodes' network tables."""
+"""Seconds that a report of a state before RUNNING waits to be batched, since such states are only displayed.
+Most tasks are running by then, so a start costs one report, one store write and one update of the nodes'
+network tables.
+"""
 STATS_PERIOD = 5.0
 RPC_TIMEOUT = 5.0
 FAREWELL = 3.0
@@ -68,7 +72,10 @@ MANAGER_TIMEOUT = 10.0
 
 
 class Assignee(Protocol):
-    """The receiver of assignments. The worker implements it."""
+    """The receiver of the tasks, secrets and network tables that the managers assign to this node.
+
+    The worker implements it.
+    """
 
     async def apply(self, assignments: Assignments) -> bool:
         """Apply the assignments, and return whether the network tables were applied successfully."""
@@ -84,7 +91,7 @@ class Assignee(Protocol):
 
 
 class Answerer(Protocol):
-    """Serves the managers' stream requests (`Demand`): logs, exec and node commands."""
+    """Serves the requests that managers send to this node (`Demand`): logs, exec and node commands."""
 
     def answer(self, demand: Demand, inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[AnswerMessage]: ...
 
@@ -96,7 +103,9 @@ class Outbox:
         self._pending: dict[str, TaskStatus] = {}
         self._filled = asyncio.Event()
         self._pressing = asyncio.Event()
-        """Set when a pending report may require action from the managers."""
+        """Set when a pending status report may require action from the managers, so that it is not delayed
+        for long.
+        """
         self._empty = asyncio.Event()
         self._empty.set()
 
@@ -185,7 +194,9 @@ class Session:
         self._current: tuple[Stub, str] | None = None
         """The connection and the session id, while a session is open."""
         self._begun: float | None = None
-        """Monotonic time at which the last manager tried accepted this node; None if it did not."""
+        """The monotonic time at which the most recently tried manager accepted this node, or None if it
+        refused.
+        """
         self._reconnect_reason = ""
         """The reason for a requested reconnect, or "". A requested session starts without backoff."""
         self._description_changed = asyncio.Event()
@@ -197,9 +208,10 @@ class Session:
         """The node description last reported in the current session."""
         self._going_down = False
         self._warned = asyncio.Event()
-        """Set once a manager knows that the machine is shutting down."""
+        """Set once a manager has acknowledged that this machine is shutting down."""
         self._left = False
-        """Whether the node has signed off, so that no new session may start."""
+        """Whether the node has told the managers that it is shutting down, so that no new session may start.
+        """
         self._period = 1.0
         self._random = random.Random()
 
@@ -233,10 +245,12 @@ class Session:
             backoff = min(backoff * 2, BACKOFF_MAX)
 
     def _known(self) -> list[str]:
-        """Return the manager addresses to try, in order: the last list received, then this node's own manager.
+        """Return the manager addresses to try, in order: the list last received from the managers, then this
+        node's own manager.
 
-        The own manager is added, also by loopback, because the others may not know it yet and the machine may have lost
-        its address temporarily."""
+        This node's own manager is added, also by its loopback address, because the other managers may not
+        know it yet and the machine may have lost its address temporarily.
+        """
         _, own = self._manager_addresses()
         ways = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
         return [*self._managers, *ways]
@@ -403,8 +417,11 @@ class Session:
         raise Unavailable("the manager ended the session")
 
     async def _beat(self, stub: Stub, session: str, *, near: bool) -> None:
-        """Send heartbeats. If the manager is on this machine (`near`), align them with its own timers; otherwise add
-        jitter, so that the nodes do not all send at the same time."""
+        """Send heartbeats to the manager.
+
+        If the manager is on this machine (`near`), align them with its own timers; otherwise add jitter, so
+        that the nodes do not all send at the same time.
+        """
         while True:
             period = self._period
             await asyncio.sleep(in_step(period) if near else period * self._random.uniform(0.9, 1.0))
@@ -422,7 +439,9 @@ class Session:
         )
         async for message in stream:
             if message.sequence != expected:
-                raise Unavailable(f"assignments {expected} to {message.sequence - 1} were lost")
+                raise Unavailable(
+                    f"assignment messages {expected} to {message.sequence - 1} from the manager were lost"
+                )
             expected += 1
             applied = await self._worker.apply(message)
             if message.acknowledge and applied:
@@ -443,7 +462,8 @@ class Session:
             await self._description_changed.wait()
             if not first.takes_descriptions:
                 self.reconnect(
-                    "this node's description has changed, and this older manager accepts that only in a new session"
+                    "this node's description has changed, and the manager runs an older version that "
+                    "accepts a new description only in a new session"
                 )
                 return
             self._description_changed.clear()
@@ -476,7 +496,10 @@ class Session:
             raise Unavailable("the manager closed the request stream")
 
     async def _answer(self, stub: Stub, demand: Demand) -> None:
-        """Serve one stream request. A failure affects only that request, not the session."""
+        """Serve one request from the manager (logs, exec or a node command).
+
+        A failure affects only that request, not the session.
+        """
         inputs = Inputs()
 
         async def answers() -> AsyncIterator[AnswerMessage]:
@@ -541,5 +564,5 @@ async def _at_most(seconds: float, event: Awaitable[object]) -> None:
 
 
 def _reason(group: BaseExceptionGroup[PyswarmError]) -> PyswarmError:
-    """Return the first error of the group; the others are its consequences."""
+    """Return the first error of an exception group; the other errors are its consequences."""
     return next(error for error in leaves(group) if isinstance(error, PyswarmError))

@@ -33,7 +33,7 @@ BATCHES = 8
 
 
 class Answers:
-    """The agent's `Answerer`."""
+    """Serves the managers' requests for task logs, exec and node commands on this node."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class Answers:
         commands: Commands,
         added_groups: Callable[[str], tuple[str, ...]] = lambda task_id: (),
     ) -> None:
-        """`added_groups` returns the supplementary groups in a task's spec."""
+        """Create the handlers. `added_groups` returns the supplementary groups in a task's spec."""
         self._added_groups = added_groups
         self._runtime = runtime
         self._logs = logs
@@ -64,7 +64,7 @@ class Answers:
         except PyswarmError as error:
             yield failure(error)
         except Exception as error:  # an unexpected error fails only this request, not the agent
-            log.exception("a demand failed")
+            log.exception("a manager's request for logs, exec or a node command failed unexpectedly")
             yield failure(PyswarmError(f"{type(error).__name__}: {error}"))
 
     # ------------------------------------------------------------------------------ logs

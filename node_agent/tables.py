@@ -1,6 +1,9 @@
 """This node's copy of the network tables and the routing mesh's port table, as sent by the managers.
 
-No I/O. A complete set replaces everything; a delta changes only the members, services and ports that it names."""
+A network's table lists its tasks, VIPs and DNS names. The managers send either a complete set, which replaces
+everything, or a delta, which changes only the members, services and ports that it names. This module does no
+I/O.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +36,11 @@ class Tables:
         self.proxy = NO_DOMAINS
 
     def take(self, assignments: Assignments) -> None:
-        """Apply a complete set or a delta. Raises Unavailable if a delta refers to an unknown table; the caller must
-        then reopen the stream, which starts with the complete set."""
+        """Update the network tables from the managers' assignments, which are a complete set or a delta.
+
+        Raises Unavailable if a delta refers to an unknown network; the caller must then reopen the stream,
+        which starts with the complete set.
+        """
         if assignments.complete:
             self.networks.clear()
             self.ingress = ()
@@ -57,7 +63,7 @@ class Tables:
             self.ingress = changed_ingress(self.ingress, assignments.ingress_changes)
 
     def behind_proxy(self, task: Task) -> bool:
-        """Return whether some node's proxy may be sending requests to the task."""
+        """Return whether the HTTP proxy of any node may be sending requests to the task."""
         return task.proxied or any(each.service_id == task.service_id for each in self.proxy.services)
 
     def reached_from(self, task: Task, *, besides: str) -> bool:

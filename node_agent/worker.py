@@ -61,8 +61,10 @@ class Worker:
         managers: ManagerLink | None = None,
         proxy: ProxyPort | None = None,
     ) -> None:
-        """`report` is called on each change of a task's status and must not block. `statuses` returns all statuses for
-        a new session."""
+        """Create the worker. `report` is called on each change of a task's status and must not block.
+
+        `statuses` returns all statuses for a new session.
+        """
         self._paths = paths
         self._runtime = runtime
         self._images = images
@@ -88,13 +90,19 @@ class Worker:
             managers=managers,
         )
         self._supervisors: dict[str, Supervisor] = {}
-        """By task id."""
+        """The supervisor of each assigned task, by task id."""
         self._preflights: dict[str, asyncio.Task[None]] = {}
-        """The preflights that the managers ask for, running or finished, by the successor's id."""
+        """The running or finished preflight checks, by the id of the task that they check. A preflight tests
+        whether a replacement task could start before the old task is stopped.
+        """
         self._leftovers: set[str] = set()
-        """Ids of tasks that had a container or namespace at startup. A task without a record may predate this agent."""
+        """Ids of the tasks that already had a container or network namespace when the agent started. Such a
+        task may have been started by a previous agent even if it has no record.
+        """
         self._images_in_use: tuple[str, ...] | None = None
-        """The images in use at the last release. None before the first, when a previous agent's may be mounted."""
+        """The images that were in use when unused images were last unmounted. None before the first time,
+        when a previous agent's images may still be mounted.
+        """
         self._going_down = False
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
@@ -147,7 +155,10 @@ class Worker:
         return supervisor
 
     def added_groups(self, task_id: str) -> tuple[str, ...]:
-        """See `Supervisor.added_groups`. An unknown task has none."""
+        """Return the supplementary groups that a task's spec adds to its processes.
+
+        An unknown task has none.
+        """
         supervisor = self._supervisors.get(task_id)
         return supervisor.added_groups if supervisor is not None else ()
 
@@ -197,7 +208,10 @@ class Worker:
         return applied
 
     def set_stop_options(self, task_id: str, how: Stopping) -> None:
-        """Set the signal and grace period for the task's next stop. Raises NotFound if the task is not running here."""
+        """Set the signal and grace period for the task's next stop.
+
+        Raises NotFound if the task is not running on this node.
+        """
         self.started(task_id).how_to_stop = how
 
     def end(self, task_id: str, grace: float) -> None:
@@ -215,23 +229,30 @@ class Worker:
         return self._dependencies.volumes.values()
 
     async def restart(self, task_id: str, how: Stopping = STOP_PER_SPEC) -> None:
-        """Restart a task's process; see `Supervisor.restart`. Raises NotFound if the task is not running here."""
+        """Restart a task's process in its container.
+
+        Raises NotFound if the task is not running on this node.
+        """
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or not supervisor.running:
             raise NotFound(f"task {task_id} does not run on this node")
         await supervisor.restart(how)
 
     async def pause(self, task_id: str, paused: bool) -> None:
-        """Pause or unpause a task; see `Supervisor.pause`. Raises NotFound if the task is not running here."""
+        """Pause or unpause a task's container. Raises NotFound if the task is not running on this node."""
         await self.started(task_id).pause(paused)
 
     async def thaw(self, task_id: str) -> None:
-        """Resume a task that a previous agent froze. Raises NotFound if the task is not running here."""
+        """Unpause a task that a previous agent paused for a volume snapshot.
+
+        Raises NotFound if the task is not running on this node.
+        """
         await self.started(task_id).thaw()
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
-        """Run a command in a task's container; see `Supervisor.hook`. Raises NotFound if the task is not running
-        here."""
+        """Run a hook command in a task's container, and return an error message or "". Raises NotFound if the
+        task is not running on this node.
+        """
         return await self.started(task_id).hook(hook, where)
 
     async def limit(self, container: Task) -> None:
@@ -290,7 +311,7 @@ class Worker:
                     await self._assignments_changed.wait()
         except TimeoutError:
             raise Unavailable(
-                f"container {container} could not be connected within {CONNECT_TIMEOUT:.0f} s"
+                f"container {container} could not be connected to its networks within {CONNECT_TIMEOUT:.0f} s"
             ) from None
 
     def _take_over(self, assignments: Assignments) -> None:
@@ -298,8 +319,11 @@ class Worker:
         self._unsaved.set()
 
     def _assign(self, task: Task) -> None:
-        """Add or update a task. `apply` starts a new task after updating the network; if that call is interrupted, the
-        next one does."""
+        """Add an assigned task, or update a known one.
+
+        A new task is started by `apply` after the network is updated; if that call is interrupted, the next
+        call starts it.
+        """
         supervisor = self._supervisors.get(task.id)
         if supervisor is None:
             self._supervisors[task.id] = self._new(task)
@@ -311,11 +335,13 @@ class Worker:
         supervisor.task = task
 
     def _run_preflights(self, successors: Sequence[Task]) -> None:
-        """Start the preflights for these successors, and cancel those that no task asks for any more."""
+        """Start a preflight check for each replacement task in `successors`, and cancel the checks that are
+        no longer requested. A preflight tests whether the replacement could start on this node.
+        """
         asking = {each.task.preflight_for: each for each in self._supervisors.values() if not each.stopping}
         for successor_id in self._preflights.keys() - asking.keys():
             self._preflights.pop(successor_id).cancel()
-            self._images_in_use = None  # It may have mounted an image that no task uses.
+            self._images_in_use = None  # The check may have mounted an image that no task uses.
         for successor in successors:
             if (old := asking.get(successor.id)) is not None and successor.id not in self._preflights:
                 work = preflight.run(self._context, successor, old.report_preflight)
@@ -379,7 +405,9 @@ class Worker:
         return True
 
     async def _proxy_settled(self, assignments: Assignments) -> bool:
-        """Wait for the proxy if a task is about to stop, here or on another node, and must get no more requests."""
+        """If a task is about to stop, on any node, wait until this node's HTTP proxy has stopped sending
+        requests to it.
+        """
         stopping = any(task.desired_state > TaskState.COMPLETE for task in assignments.tasks)
         if self._proxy is None or assignments.proxy is None or not (stopping or assignments.acknowledge):
             return True
@@ -398,8 +426,8 @@ class Worker:
         for task_id in unknown:
             _log.info("removing task %s, which is not assigned to this node", task_id)
             await attempt("delete the container", task_id, self._runtime.delete(task_id))
-            await attempt("drop the namespace", task_id, self._network.detach(task_id))
-            await attempt("forget it", task_id, self._storage.forget(task_id))
+            await attempt("delete its network namespace", task_id, self._network.detach(task_id))
+            await attempt("delete its files", task_id, self._storage.forget(task_id))
             self._records.forget(task_id)
         self._leftovers.clear()
 
@@ -468,11 +496,11 @@ class Worker:
                     await self._left.wait()
 
     async def _forget(self, supervisor: Supervisor) -> None:
-        await attempt("forget it", supervisor.id, self._storage.forget(supervisor.id))
+        await attempt("delete its files", supervisor.id, self._storage.forget(supervisor.id))
         self._records.forget(supervisor.id)
         layer = supervisor.task.layer
         if layer and all(other is supervisor for _, other in self._runs(layer)):
-            await attempt("forget its container", supervisor.id, self._storage.forget(layer))
+            await attempt("delete its container's files", supervisor.id, self._storage.forget(layer))
         if self._supervisors.get(supervisor.id) is supervisor:
             del self._supervisors[supervisor.id]
         self._left.set()
@@ -492,12 +520,12 @@ class Worker:
     async def _repair_network(self) -> None:
         try:
             for drift in await self._network.repair():
-                _log.warning("network: corrected %s", drift)
+                _log.warning("the node's network state had drifted; corrected %s", drift)
         except (PyswarmError, OSError):
             _log.exception("cannot check the network for drift")
 
     async def release_images(self) -> None:
-        """Unmount the images that no task here uses, immediately."""
+        """Immediately unmount the images that no task on this node uses."""
         self._images_in_use = None
         await self._release_images()
 

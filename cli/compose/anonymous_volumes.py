@@ -1,7 +1,8 @@
 """Anonymous volumes: a replacement container inherits those of its predecessor, as with Docker Compose.
 
-The managers would give each task new ones. So each anonymous volume gets a generated name per slot, and the label that
-Docker uses to mark anonymous volumes."""
+By default the managers give each new task new anonymous volumes. To prevent that, each anonymous volume gets
+a generated name per replica, and the label that Docker uses to mark anonymous volumes.
+"""
 
 from __future__ import annotations
 
@@ -51,14 +52,19 @@ async def _declared(scope: Scope, image: str) -> Collection[str]:
 def with_names(
     spec: ServiceSpec, former: ServiceSpec | None, declared: Collection[str], *, renew: Renewed = "never"
 ) -> ServiceSpec:
-    """Return the spec with names for its anonymous volumes, reusing those of `former` except as `renew` specifies."""
+    """Return the spec with generated names for its anonymous volumes.
+
+    The names in the previously deployed spec are reused, unless `renew` asks for new volumes.
+    """
     known = {
         each.target: each.source
         for each in (former.task.container.mounts if former is not None else ())
         if ANONYMOUS in each.volume_labels
     }
     if former is not None and not known and former.task == spec.task:
-        return spec  # created before these volumes had names; that is no reason to recreate its containers
+        # The service was deployed before anonymous volumes got names. Do not recreate its containers just to
+        # add them.
+        return spec
     same = _named(spec, known, declared)
     changed = former is None or former.task != same.task
     return _named(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same

@@ -22,12 +22,13 @@ from pyswarm.objects import Service, alive
 
 INTERRUPTED = 130
 MARGIN = 1.0
-"""Seconds by which a node's clock may lag behind ours, allowed for when requesting the logs since the command
-started."""
+"""Seconds by which the logs are requested from before the command's start, in case a node's clock is behind
+this machine's.
+"""
 
 
 class Foreground:
-    """A foreground `compose up`. `run` returns the exit code."""
+    """Runs `compose up` in the foreground: streams the logs, reports exits and handles Ctrl-C."""
 
     def __init__(
         self,
@@ -64,8 +65,11 @@ class Foreground:
         self._ill = unhealthy_task_ids(scope.tasks)
 
     async def run(self, *works: Awaitable[None]) -> int:
-        """Stream the logs until the containers exit. `works` run concurrently and keep this going even with no
-        container left; if one of them fails, its error is raised."""
+        """Stream the logs until the containers exit, and return the exit code.
+
+        `works` are coroutines, such as the file watcher, that run concurrently and keep the command running
+        even if no container is left. If one of them fails, its error is raised.
+        """
         shown = [each for each in self._services() if short_name(each) in self._shown]
         printer = Printer(shown, apart=True, **self._options)
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
@@ -160,8 +164,9 @@ class Foreground:
         await signal_tasks(self._scope, living, "SIGKILL")
 
     def _code(self) -> int:
-        """Return the exit code: that of the --exit-code-from service, of the container that caused the abort, or of an
-        interrupt."""
+        """Return the command's exit code: that of the --exit-code-from service, of the container that caused
+        the abort, or of an interrupt.
+        """
         if self._code_from:
             mine = [
                 each

@@ -181,7 +181,7 @@ def _pinned_name(image: str) -> str:
 
 
 def _locks(project: Project) -> dict[str, object]:
-    """Return an override file that contains only the images."""
+    """Return a Compose override file that only pins each service's image, for --lock-image-digests."""
     from compose.tree import mapping
 
     services = {

@@ -32,7 +32,7 @@ def parse(source: str, target: str) -> tuple[str, str, str, bool]:
         raise Invalid("one argument must be SERVICE:PATH, and the other a local path or -")
     if inside is not None:
         return inside[0], inside[1], target, False
-    assert outside is not None, "one of them is not None"
+    assert outside is not None, "exactly one argument is a container path"
     return outside[0], outside[1], source, True
 
 
@@ -44,7 +44,7 @@ def _service(text: str) -> tuple[str, str] | None:
     if not separator or "/" in name:
         return None
     if not path:
-        raise Invalid(f"{text!r}: a path must follow the colon")
+        raise Invalid(f"{text!r} has no path after the colon: use SERVICE:PATH")
     return name, path
 
 
@@ -117,7 +117,7 @@ async def unpack(scope: Scope, task: Task, archive: IO[bytes], place: str) -> No
     code, _, errors = await output(scope.client, task.id, ("tar", "-xf", "-", "-C", place), stdin=archive)
     if code:
         raise NotCopied(
-            f"tar in the container: {errors.decode(errors='replace').strip() or f'exit code {code}'}"
+            f"tar failed in the container: {errors.decode(errors='replace').strip() or f'exit code {code}'}"
         )
 
 
@@ -129,7 +129,7 @@ async def _download(scope: Scope, task: Task, inside: str, here: str, keep: bool
     with tempfile.TemporaryFile() as file:
         code, _, errors = await output(scope.client, task.id, argv, sink=file)
         if code:
-            raise NotCopied(f"tar in the container: {errors.decode(errors='replace').strip()}")
+            raise NotCopied(f"tar failed in the container: {errors.decode(errors='replace').strip()}")
         file.seek(0)
         if here == "-":
             while data := file.read(1 << 16):

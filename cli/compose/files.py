@@ -28,8 +28,10 @@ _KEY = "pyswarm.compose"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sources:
-    """The inputs from which a project is loaded, named after their options. Loading raises Invalid with all problems
-    found; on a terminal each comes with its source line."""
+    """The files and options from which a Compose project is loaded.
+
+    Loading raises Invalid with all problems found; on a terminal each problem is shown with its source line.
+    """
 
     files: tuple[str, ...] = ()
     """Compose files; `-` means standard input."""
@@ -62,7 +64,10 @@ class Sources:
         use: Callable[[Project], object] | None = None,
         recorder: Recorder | None = None,
     ) -> Project:
-        """Load the project. Without `passes`, all loader passes run. For `use`, see `load_project`."""
+        """Load the Compose project. Without `passes`, all loader passes run.
+
+        For `use`, see `compose.load.load_project`.
+        """
         from compose.load import ALL_PASSES, load_project
         from compose.start import DISK
 
@@ -120,7 +125,7 @@ class _LoadArguments(TypedDict):
 
 @dataclass(slots=True)
 class Settings:
-    """The options between `compose` and the command."""
+    """The global options of `pyswarm compose`, which are given before the subcommand."""
 
     sources: Sources = field(default_factory=Sources)
     ansi: str = "auto"
@@ -133,7 +138,7 @@ def remember(ctx: click.Context, settings: Settings) -> None:
 
 
 def settings() -> Settings:
-    """Return the settings of the running command."""
+    """Return the global `compose` options of the running command."""
     found = click.get_current_context().meta.get(_KEY)
     return found if isinstance(found, Settings) else Settings()
 
@@ -165,7 +170,7 @@ def show_warnings(warnings: Sequence[Problem]) -> None:
 
 
 def rendered(model: object, format: str | None) -> str:
-    """Render a canonical model as JSON if `format` is "json", and as YAML otherwise."""
+    """Render a loaded Compose project as JSON if `format` is "json", and as YAML otherwise."""
     from compose.project import render
 
     return render(model, "json" if format == "json" else "yaml")

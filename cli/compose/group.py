@@ -54,7 +54,7 @@ REFUSED = {
     "commit": "images are created only by `compose build`",
     "export": "images are created only by `compose build`",
     "publish": "share a project by committing its Compose files",
-    "bridge": "there is no other model to convert to",
+    "bridge": "pyswarm does not convert Compose files to other formats, such as Kubernetes manifests",
 }
 
 
@@ -146,7 +146,9 @@ source_options = option_set(
     click.option("--project-directory", default="", hidden=True),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
-"""Options of the group that commands without a cluster also accept after their name. See `Sources.of`."""
+"""The options of `compose`, such as -f, that subcommands which need no cluster also accept after their own
+name. See `Sources.of`.
+"""
 
 
 @compose.command()

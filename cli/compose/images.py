@@ -74,7 +74,9 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
 
 
 def _for_humans() -> bool:
-    """Return whether --progress allows text besides Docker Compose's own progress lines."""
+    """Return whether the --progress mode allows free-form text in addition to Docker Compose's own progress
+    lines.
+    """
     return settings().progress not in ("json", "quiet")
 
 
@@ -230,7 +232,10 @@ async def pull(
 
 
 def _is_default(specs: StackSpecs, image: str) -> bool:
-    """Return whether the image has the generated name of a service without `image`, which no registry has."""
+    """Return whether the image name was generated for a service that has no `image`.
+
+    Such an image is in no registry.
+    """
     return image.startswith(f"{specs.stack}-") and "/" not in image
 
 

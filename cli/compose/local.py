@@ -1,8 +1,10 @@
-"""Adapts a Compose project to run on one node by Docker Compose's rules, for `pyswarm compose`. Pure.
+"""Adapts a Compose project to run on one node by Docker Compose's rules, for `pyswarm compose`. It does no
+I/O.
 
-`compose.convert` produces the specs of a stack. This module turns them into those of a single-machine project: all
-containers run on one node, ports are published only on that node, an exited container is restarted only if `restart`
-asks for it, and containers get Docker Compose's labels."""
+`compose.convert` produces the specs of a stack. This module turns them into those of a single-machine
+project: all containers run on one node, ports are published only on that node, an exited container is
+restarted only if `restart` asks for it, and containers get Docker Compose's labels.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ ONEOFF_LABEL = "com.docker.compose.oneoff"
 FILES_LABEL = "com.docker.compose.project.config_files"
 DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
 IMAGE_ID_LABEL = "com.docker.compose.image"
-"""Docker Compose's label for the id of a container's image. A new image therefore recreates the container."""
+"""Docker Compose's label for the id of a container's image. Because the label is part of the spec, a new
+image recreates the container.
+"""
 
 
 # ------------------------------------------------------------------------------------------- which services
@@ -146,7 +150,9 @@ def _labels(stack: str, service: str, one_off: bool) -> dict[str, str]:
 def _order(
     said: Literal["stop-first", "start-first"], ports: Sequence[PortConfig]
 ) -> Literal["stop-first", "start-first"]:
-    """Force stop-first if a fixed port is published, since two containers cannot bind the same host port."""
+    """Return the update order, forcing stop-first if a fixed port is published, since two containers cannot
+    bind the same host port.
+    """
     return "stop-first" if any(port.published_port for port in ports) else said
 
 
@@ -258,8 +264,11 @@ class OneOff:
 
 
 def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
-    """Derive from `spec` a service that runs one container once. It gets the service's network aliases only with
-    `aliases`, and the service's published ports only with `service_ports`."""
+    """Return the spec of a one-off service for `compose run`, which runs one container of `spec` once.
+
+    It gets the service's network aliases only with `aliases`, and its published ports only with
+    `service_ports`.
+    """
     container = spec.task.container
     service = container.labels.get(SERVICE_LABEL, spec.name.removeprefix(f"{stack}_"))
     labels = {**_labels(stack, service, True), **what.labels}

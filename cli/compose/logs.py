@@ -42,8 +42,9 @@ class Printer:
         timestamps: bool = False,
         apart: bool = False,
     ) -> None:
-        """With `apart`, the containers' stderr goes to standard error, as in `up`. `logs` prints everything to standard
-        output."""
+        """Create the printer. With `apart`, the containers' stderr goes to standard error, as in `compose
+        up`; otherwise everything goes to standard output, as in `compose logs`.
+        """
         self._prefix, self._colours, self._timestamps, self._apart = prefix, colours, timestamps, apart
         self._names: dict[str, str] = {}
         self._colour: dict[str, str] = {}

@@ -13,7 +13,10 @@ PERIOD = 0.5
 
 
 class PolledTree:
-    """Replaces `watch.Tree` by comparing scans of the roots."""
+    """Detects changed files by periodically scanning directories.
+
+    It replaces `watch.Tree` where inotify is not available.
+    """
 
     def __init__(self, roots: Iterable[str]) -> None:
         self._roots = tuple(roots)
@@ -28,10 +31,13 @@ class PolledTree:
                 return changed
 
     def close(self) -> None:
-        """Do nothing, since nothing is held between scans."""
+        """Do nothing: no resources are held between scans."""
 
     def _scan(self) -> set[tuple[str, tuple[int, ...]]]:
-        """Return each path with its version. A directory's own times only reflect its entries."""
+        """Return each path with the mode, change time and size that reveal a change.
+
+        For a directory only the mode is used, because its times change whenever its entries do.
+        """
         found: set[tuple[str, tuple[int, ...]]] = set()
         for path in self._paths():
             with contextlib.suppress(OSError):

@@ -1,9 +1,12 @@
-"""Provider services (`provider: {type, options}`), which an external program creates and reports the settings of.
+"""Runs provider services (`provider: {type, options}`): an external program creates the resource and reports
+its settings.
 
 The protocol is Docker Compose's (docs/extension.md in docker/compose): `PROGRAM compose --project-name=P up
---option=value SERVICE` prints one JSON object per line: `{"type": "info|debug|error|setenv", "message": ...}`.
-Variables that it sets reach dependent services as `SERVICE_NAME=value`. `PROGRAM compose metadata` may list the options
-that each command accepts; otherwise all are passed. The program runs on the same machine as the command."""
+--option=value SERVICE` prints one JSON object per line: `{"type": "info|debug|error|setenv", "message":
+...}`. Variables that it sets reach dependent services as `SERVICE_NAME=value`. `PROGRAM compose metadata` may
+list the options that each command accepts; otherwise all are passed. The program runs on the same machine as
+the command.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,7 @@ class Metadata:
 
 @dataclass(slots=True)
 class Provided:
-    """The variables that providers set, by provider service."""
+    """The environment variables that provider programs have set, keyed by the provider service's name."""
 
     variables: dict[str, dict[str, str]] = field(default_factory=dict[str, dict[str, str]])
 
@@ -99,11 +102,14 @@ def program(kind: str) -> str:
 
 
 async def run(project: Project, names: Sequence[str], command: str) -> Provided:
-    """Run `up` or `down` of these providers, one after the other. Raises ProviderFailed, NotFound, Invalid."""
+    """Run the `up` or `down` command of the named provider services, one after the other.
+
+    Raises ProviderFailed, NotFound or Invalid.
+    """
     done = Provided()
     for name in names:
         provider = project.services[name].provider
-        assert provider is not None, "only providers are run"
+        assert provider is not None, "only services with a provider are passed here"
         say("Service", name, "Creating" if command == "up" else "Removing")
         if settings().dry_run:
             continue
@@ -194,7 +200,10 @@ async def _metadata(path: str, project: Project) -> bytes:
 
 
 def parsed_metadata(text: bytes, command: str) -> Metadata:
-    """Parse the metadata for one command. Without metadata, all options are allowed."""
+    """Parse the parameters that a provider's `metadata` output lists for `command`.
+
+    Without metadata, all options are allowed.
+    """
     try:
         whole: Any = json.loads(text)
     except ValueError:

@@ -1,7 +1,9 @@
-"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off container.
+"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off
+container.
 
-A one-off is a service with one task, whose process is the command. In the foreground, the node delays the process until
-this client has attached, so that no output or input is lost."""
+A one-off container is implemented as a service with one task, whose process is the command. In the
+foreground, the node delays the process until this client has attached, so that no output or input is lost.
+"""
 
 from __future__ import annotations
 
@@ -279,10 +281,13 @@ async def _create(scope: Scope, spec: ServiceSpec) -> Service:
 
 
 class OneOffWatcher(Protocol):
-    """Follows the task of a one-off."""
+    """Watches the task of a one-off container from `compose run`."""
 
     async def task(self) -> Task | None:
-        """Return the task, or None if there is none yet. Raises an error if it will never start."""
+        """Return the one-off container's task, or None if it has not been created yet.
+
+        Raises an error if it will never start.
+        """
         ...
 
     async def wait_for_change(self) -> None: ...
@@ -403,8 +408,11 @@ class Foreground:
             return await self._end(error)
 
     async def _end(self, error: NotFound) -> int:
-        """Return the exit code of a container that exited before the client could attach, or raise the reason it could
-        not start. Raises `error` if the node does not report either soon."""
+        """Return the exit code of a container that exited before the client could attach.
+
+        Raises NotStarted if the container could not start, and `error` if the node reports neither outcome
+        within a few seconds.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REPORTED):
                 while (task := await self._started()) is not None:

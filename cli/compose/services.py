@@ -58,7 +58,7 @@ class UpOptions:
 
     @classmethod
     def among(cls, **flags: Any) -> UpOptions:
-        """Pick these options out of all flags of a command."""
+        """Build the options from the command's parsed flags, ignoring the flags that are not among them."""
         return cls(**{each.name: flags[each.name] for each in fields(cls) if each.name in flags})
 
     def forces(self, service: str, stack: str) -> bool:
@@ -185,8 +185,11 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], former: Collection[str], options: UpOptions
 ) -> None:
-    """Recreate the containers of services that have exited or must be recreated. `former` holds the task ids from
-    before the deploy; a service that kept none of them already has new containers."""
+    """Recreate the containers of services that have exited or must be recreated.
+
+    `previous` holds the task ids from before the deploy; a service that kept none of those tasks already has
+    new containers.
+    """
     for each in services:
         kept = [t for t in scope.tasks if t.service_id == each.id and t.id in former and up_to_date(each, t)]
         if not kept:

@@ -71,13 +71,13 @@ def say(kind: str, name: str, what: str) -> None:
 
 @dataclass(slots=True)
 class Scope:
-    """The project that a command operates on."""
+    """The Compose project that a command operates on, with its connection and its current services and tasks."""
 
     client: Client
     app: App
     name: str
     project: Project | None = None
-    """None if only the project's name is known, without a Compose file."""
+    """The loaded project, or None if there is no Compose file and only the project's name is known."""
     services: tuple[Service, ...] = ()
     tasks: tuple[Task, ...] = ()
     _node: str = field(default="", repr=False)
@@ -136,7 +136,9 @@ class Scope:
         ]
 
     def running(self, name: str, index: int) -> Task:
-        """Return a service's running task in slot `index` (0 for the first one running). Raises NotFound."""
+        """Return the running task of a service's replica number `index`, or of its first running replica if
+        `index` is 0. Raises NotFound.
+        """
         from cli.compose.state import containers
         from pyswarm.status import container_state
 
@@ -158,8 +160,10 @@ class Scope:
 
 
 def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
-    """Return the name and the project that the options select. Unless `needed` is set, a name is enough if there is no
-    Compose file."""
+    """Return the name and the loaded project that the options select.
+
+    Without a Compose file, the project is None, which is an error only if `needed` is set.
+    """
 
     said = settings().sources
     if not needed and not said.files and (name := _name_without_file(said)):
@@ -213,8 +217,11 @@ def _matters(path: str) -> bool:
 def in_project(
     *, needed: bool = False
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
-    """Turn a coroutine of (scope, options...) into a click callback whose return value is the exit code. The scope
-    starts with the project's current objects in the cluster. With `needed`, the Compose files are required."""
+    """Decorate an async `compose` subcommand so that click can call it.
+
+    It gets a `Scope` with the project's current services and tasks as its first argument, and returns the
+    exit code. With `needed`, the Compose files are required.
+    """
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:
         @functools.wraps(command)

@@ -1,6 +1,8 @@
-"""A project's containers as Docker Compose sees them: one per slot, with a name and a stage. Pure.
+"""Presents a project's tasks as Docker Compose's containers: one per replica, with a name and a lifecycle
+stage.
 
-A slot's container is its newest task; earlier tasks have been replaced."""
+A replica's container is its newest task; earlier tasks have been replaced. This module does no I/O.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,9 @@ from pyswarm.status.restarts import followed
 from pyswarm.status.tasks import by_slot, last_made
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
-"""`failed` means that the container never had a process, for example because of a missing image or a failed mount."""
+"""A container's lifecycle stage. `failed` means that it never had a process, for example because of a missing
+image or a failed mount.
+"""
 _DONE = (TaskState.COMPLETE, TaskState.FAILED, TaskState.SHUTDOWN, TaskState.REMOVE)
 
 
@@ -25,31 +29,31 @@ class Container:
     """One of a project's containers."""
 
     name: str
-    """`shop-web-1`, or the name of a one-off."""
+    """The container's name, such as `shop-web-1`, or the name of a one-off container."""
     service: str
-    """Short name: `web`."""
+    """The service's name in the Compose file, such as `web`."""
     task: Task
     owner: Service | None = None
     """The service that the container belongs to, if the caller supplied it."""
 
     @property
     def short(self) -> str:
-        """Return the prefix of its log lines: `web-1`."""
+        """Return the container's name without the project, such as `web-1`, which prefixes its log lines."""
         return self.name.removeprefix(f"{self.task.service_labels.get(STACK_LABEL, '')}-")
 
     @property
     def runs(self) -> bool:
-        """Return whether it has a running process, healthy or not."""
+        """Return whether the container has a running process, healthy or not."""
         return stage(self.task) in ("started", "healthy")
 
     @property
     def over(self) -> bool:
-        """Return whether it has exited and will not be restarted."""
+        """Return whether the container has exited and will not be restarted."""
         return terminal(self.task.status.state) and not self.restarts
 
     @property
     def restarts(self) -> bool:
-        """Return whether it has exited and a new container will replace it."""
+        """Return whether the container has exited and a new container will replace it."""
         if self.owner is None or self.task.desired_state > TaskState.RUNNING:
             return False
         return followed(self.task, self.owner)
@@ -118,7 +122,7 @@ def slots(service: Service) -> int:
 
 
 def of_service(service: Service, tasks: Sequence[Task]) -> list[Container]:
-    """Return the service's containers in its current slots."""
+    """Return the service's containers, leaving out those beyond its current replica count."""
     return [each for each in containers([service], tasks) if each.task.slot <= max(slots(service), 1)]
 
 

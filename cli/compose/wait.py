@@ -22,7 +22,7 @@ from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.status.up_to_date import up_to_date
 
 PATIENCE = 5.0
-"""Seconds after which the command prints what it is waiting for."""
+"""Seconds after which the command prints which containers it is still waiting for."""
 
 
 class NotStarted(PyswarmError):
@@ -31,14 +31,18 @@ class NotStarted(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A snapshot of how far the containers of some services have started."""
+    """The containers of some services, sorted into those that have started, are still starting, or have
+    failed.
+    """
 
     done: tuple[Container, ...]
     waiting: tuple[str, ...]
     """One line per container that is not ready yet, with the reason."""
     failed: tuple[str, ...] = ()
     keys: Mapping[str, object] = field(default_factory=dict[str, object])
-    """For lines of `waiting` that may contain a countdown: a value that changes only when the reason does."""
+    """Maps a line of `waiting` that may contain a countdown to a key that changes only when the reason
+    changes, so that the line is not printed again at each tick.
+    """
 
 
 def standing(
@@ -147,9 +151,12 @@ def _waited_for(services: Iterable[Service], condition: str) -> set[str]:
 def unhealthy(
     services: Sequence[Service], tasks: Sequence[Task], before: Collection[str], ids: Collection[str] = ()
 ) -> list[str]:
-    """Return an error for each container that should become healthy but is unhealthy, ignoring the task ids in
-    `before`. The managers would restart it, but Docker Compose stops waiting. `ids` are services whose health the
-    command itself awaits."""
+    """Return an error for each container that must become healthy but is unhealthy.
+
+    The managers would restart such a container, but Docker Compose stops waiting. A container must become
+    healthy if another service depends on its health, or if its service is in `ids`. Tasks whose id is in
+    `before` are ignored.
+    """
     needed = _waited_for(services, "service_healthy")
     found: list[str] = []
     for service in services:
@@ -181,7 +188,10 @@ def obstacles(
     before: Collection[str],
     ids: Collection[str] = (),
 ) -> list[str]:
-    """Return the reasons why further waiting is pointless, one per line. See `unhealthy` for `before` and `ids`."""
+    """Return the errors that make further waiting for the containers pointless, one per line.
+
+    See `unhealthy` for `before` and `ids`.
+    """
     problems = list(found.failed)
     if found.waiting:
         problems += [*blocked(services, tasks), *unhealthy(services, tasks, before, ids)]
@@ -189,7 +199,9 @@ def obstacles(
 
 
 def failure_heading(tasks: Sequence[Task], now: float) -> str:
-    """Return the heading of the error for containers that cannot make progress, or "" if they still can."""
+    """Return the first line of the error for containers that cannot be scheduled or keep failing, or "" if
+    they may still start.
+    """
     slots: dict[str, list[Task]] = {}
     for task in sorted(tasks, key=age_order):
         slots.setdefault(slot_key(task), []).append(task)
@@ -307,7 +319,7 @@ async def until_ended(
 
 
 def _living(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
-    """Return every task that has or may soon have a process, including a slot's older tasks."""
+    """Return every task that has or may soon have a process, including a replica's older tasks."""
     by_id = {service.id: service for service in services}
     mine = (task for task in tasks if task.service_id in by_id)
     return [container_of(by_id[task.service_id], task) for task in mine if alive(task.status.state)]

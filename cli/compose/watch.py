@@ -343,7 +343,7 @@ class Watcher:
             if gone:
                 code, _, errors = await output(self._scope.client, task.id, ("rm", "-rf", "--", *gone))
                 if code:
-                    raise NotCopied(f"rm in the container: {errors.decode(errors='replace').strip()}")
+                    raise NotCopied(f"rm failed in the container: {errors.decode(errors='replace').strip()}")
 
     async def _rebuild(self, name: str) -> None:
         click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)

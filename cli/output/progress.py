@@ -109,7 +109,7 @@ def _view(out: TextIO, quiet: bool) -> _View:
 
 
 def bar(done: int, desired: int, width: int = BAR) -> str:
-    """`[=====>    ]`."""
+    """Return a progress bar such as `[=====>    ]`."""
     filled = width if not desired else width * done // desired
     head = "" if filled >= width else ">"
     return "[" + ("=" * filled + head).ljust(width)[:width] + "]"

@@ -35,7 +35,9 @@ from typing import Any, BinaryIO
 from node_agent.archive.streams import PIECE, ForwardOnlyReader, handed_over
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
-"""Modules that tarfile imports lazily for compressed archives, which would be too late after the chroot."""
+"""Modules that tarfile would import lazily for compressed archives. They are imported up front, because
+nothing may be imported after the chroot.
+"""
 
 # The file type bits of Go's os.FileMode, which Docker clients expect.
 _KINDS = (
@@ -53,7 +55,10 @@ _WIDE: Mapping[str, Any] = {"bufsize": PIECE, "copybufsize": PIECE}
 
 
 class Refused(Exception):
-    """The request cannot be carried out. `name` is the name of the matching class in pyswarm.errors."""
+    """An error that the helper process reports to the agent.
+
+    `name` is the name of the matching class in `pyswarm.errors`.
+    """
 
     def __init__(self, name: str, text: str) -> None:
         super().__init__(text)
@@ -61,7 +66,7 @@ class Refused(Exception):
 
 
 def refusal(error: Exception, path: str) -> Refused:
-    """Convert an error about a path into the error to report."""
+    """Convert an exception from accessing `path` in the container into the error that the client gets."""
     if isinstance(error, Refused):
         return error
     if isinstance(error, FileNotFoundError):
@@ -157,8 +162,10 @@ def base_name(path: str) -> str:
 
 
 def read(path: str, target: BinaryIO, *, rooted: bool = False) -> None:
-    """Write an archive of the file or directory. With `rooted`, an archive of `/` has an entry for `/` and absolute
-    names, as dockerd's has."""
+    """Write a tar archive of a file or directory to `target`.
+
+    With `rooted`, an archive of `/` has an entry for `/` and absolute names, like the archives of dockerd.
+    """
     os.lstat(path)
     name = base_name(path)
     with tarfile.open(fileobj=target, mode="w|", **_WIDE) as tar:
@@ -208,7 +215,8 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
     linked = Path(path, member.linkname.lstrip("/"))
     if member.islnk() and (old == linked or not linked.exists()):
         return
-    if not os.path.lexists(old) or (member.isdir() and old.is_dir()):  # or a link to one, like /bin
+    # A symlink to a directory, like /bin, counts as a directory.
+    if not os.path.lexists(old) or (member.isdir() and old.is_dir()):
         return
     if old == Path(path) or old.name == ".." or not old.parent.resolve().is_relative_to(Path(path).resolve()):
         return
@@ -218,7 +226,7 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
         raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {comes}')
     if directory:
         if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
-            raise Refused("Invalid", f'cannot overwrite directory "{old}": something is mounted there')
+            raise Refused("Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point')
         shutil.rmtree(old)
     with suppress(OSError):
         old.unlink()
@@ -232,7 +240,7 @@ def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
         return
     member.name = member.name.lstrip("/")
     if not (Path(path) / member.name).resolve().is_relative_to(Path(path).resolve()):
-        raise tarfile.ExtractError(f"{member.name!r} would lie outside of {path}")
+        raise tarfile.ExtractError(f"archive entry {member.name!r} would be extracted outside of {path}")
     tar.extract(member, path, numeric_owner=True)
 
 

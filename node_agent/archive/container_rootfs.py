@@ -26,7 +26,7 @@ KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """The locations of one container's files."""
+    """The host paths through which one container's file system can be accessed."""
 
     root: Path
     """The root directory as the container's processes see it."""
@@ -48,7 +48,7 @@ class Target:
     """The container that a request refers to."""
 
     task: str = ""
-    """The task id of a service's container or of a running container."""
+    """The id of the container's task, if the container belongs to a service or is running."""
     container: Task | None = None
     """A standalone container, described as the task that would start it. The task's id and layer are the container's
     id."""
@@ -59,7 +59,9 @@ def target(asked: FilesRequest[Any]) -> Target:
     if asked.container:
         return Target(container=unpacked(asked.container))
     if not asked.task:
-        raise Invalid(f"{asked.verb}: the command needs 'task'")
+        raise Invalid(
+            f"the node command {asked.verb} names no container: set its `task` or `container` argument"
+        )
     return Target(task=asked.task)
 
 
@@ -74,8 +76,10 @@ class ContainerFiles:
 
     @asynccontextmanager
     async def files(self, asked: Target) -> AsyncGenerator[Place]:
-        """Provide a container's files for the duration of the block. Raises NotFound unless the container is running
-        here or is a standalone container."""
+        """Make a container's file system accessible for the duration of the block.
+
+        Raises NotFound unless the container is running on this node or is a standalone container.
+        """
         container = asked.container
         task = self._worker.run_of(container.layer) if container is not None else asked.task
         if task:
@@ -125,4 +129,4 @@ def mount_points(pid: int) -> frozenset[str]:
     try:
         return frozenset(mounts.mount_points(pid)) - {"/"}
     except OSError:
-        raise NotFound(f"process {pid} has ended") from None
+        raise NotFound(f"the container's process {pid} has exited") from None

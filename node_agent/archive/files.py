@@ -32,7 +32,10 @@ class Files:
     """File operations on this node's containers."""
 
     def __init__(self, reach: ContainerFiles, engine_socket: Path | None = None) -> None:
-        """`engine_socket`: see `Paths`."""
+        """Create the file operations.
+
+        `engine_socket` is the path at which a manager on this node serves the Engine API.
+        """
         self._reach = reach
         self._engine_socket = engine_socket
 
@@ -52,19 +55,23 @@ class Files:
             return await _answer(_seen(place), "ps")
 
     async def read(self, asked: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
-        """Yield a tar archive of a file or directory in chunks. `bare` leaves out the container's mounts. Raises
-        NotFound or Invalid."""
+        """Yield a tar archive of a container's file or directory in chunks.
+
+        With `bare`, the container's mounts are left out. Raises NotFound or Invalid.
+        """
         async with (
             self._reach.files(asked) as place,
             _running(_bare(place) if bare else _seen(place), "read", path) as process,
         ):
-            assert process.stdout is not None, "it has a pipe"
+            assert process.stdout is not None, "stdout is a pipe"
             async for data in filled(process.stdout, CHUNK):
                 yield data
             await _ended(process)
 
     async def read_to(self, name: str, asked: Target, path: str, *, bare: bool = False) -> None:
-        """Like `read`, but the helper writes the archive directly to the named socket."""
+        """Archive a container's file or directory like `read`, but have the helper process write directly to
+        the transfer socket `name`.
+        """
         async with self._reach.files(asked) as place:
             with self._connected(name) as connection:
                 reading = _running(_bare(place) if bare else _seen(place), "read", path, output=connection)
@@ -75,7 +82,9 @@ class Files:
     async def write_from(
         self, name: str, asked: Target, path: str, *, how: Sequence[str], owner: str = ""
     ) -> None:
-        """Like `write`, but the helper reads the archive directly from the named socket."""
+        """Extract an archive into a container like `write`, but have the helper process read directly from
+        the transfer socket `name`.
+        """
         async with self._reach.files(asked) as place:
             words = ("write", path, *how, *_owner(place, owner), "handed-over")
             with self._connected(name) as connection:
@@ -102,13 +111,16 @@ class Files:
     async def write(
         self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str], owner: str = ""
     ) -> None:
-        """Extract a tar archive into a directory. For `how`, see `archive_helper`. `owner` is a user of the container
-        who gets the files. Raises NotFound or Invalid."""
+        """Extract a tar archive into a directory of a container.
+
+        `how` holds the options of `archive_helper`'s `write` command, and `owner` is the container user who
+        will own the files. Raises NotFound or Invalid.
+        """
         async with (
             self._reach.files(asked) as place,
             _running(_seen(place), "write", path, *how, *_owner(place, owner)) as process,
         ):
-            assert process.stdin is not None, "it has a pipe"
+            assert process.stdin is not None, "stdin is a pipe"
             try:
                 async for piece in pieces:
                     process.stdin.write(piece)
@@ -120,7 +132,9 @@ class Files:
 
 
 def _owner(place: Place, name: str) -> Sequence[str]:
-    """Return the helper's argument that gives files to a user of the container, if one is named. Raises Invalid."""
+    """Return the `owner=UID:GID` argument for the helper process, or no argument if no container user is
+    named. Raises Invalid.
+    """
     if not name:
         return ()
     user = users.in_root(str(place.root), name)
@@ -128,8 +142,9 @@ def _owner(place: Place, name: str) -> Sequence[str]:
 
 
 def _described(root: Path, path: str) -> Any:
-    """Stat a path without starting the helper, which works when nothing must be mounted. Every `docker cp` does
-    this."""
+    """Stat a path in a container without starting the helper process, which is possible when nothing must be
+    mounted first. This saves time, because every `docker cp` starts with a stat.
+    """
     try:
         return archive_helper.describe(path, partial(open_in_root, root))
     except OSError as error:
@@ -150,7 +165,7 @@ def _bare(place: Place) -> dict[str, Any]:
 
 async def _answer(place: dict[str, Any], *words: str) -> Any:
     async with _running(place, *words) as process:
-        assert process.stdout is not None, "it has a pipe"
+        assert process.stdout is not None, "stdout is a pipe"
         output = await process.stdout.read()
         await _ended(process)
         return json.loads(output)
@@ -176,7 +191,7 @@ async def _running(
 
 async def _ended(process: asyncio.subprocess.Process) -> None:
     """Wait for the helper to exit, and raise the error that it reported, if any."""
-    assert process.stderr is not None, "it has a pipe"
+    assert process.stderr is not None, "stderr is a pipe"
     said = await process.stderr.read()
     if await process.wait() == 0:
         return

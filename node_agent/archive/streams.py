@@ -20,10 +20,11 @@ _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
 
 @contextmanager
 def handed_over(connection: socket.socket) -> Generator[Any]:
-    """Provide the archive that the Engine API sends after one initial byte.
+    """Provide the archive that the Engine API server sends over `connection` after one initial byte.
 
-    That byte may carry the file descriptor of the client's connection. In that case the archive uses HTTP chunked
-    encoding, and the rest of it is read directly from the client."""
+    That byte may carry the file descriptor of the Docker client's own connection. In that case the archive
+    uses HTTP chunked encoding, and the rest of it is read directly from the client.
+    """
     _, clients, _, _ = socket.recv_fds(connection, 1, 1)
     with connection.makefile("rb") as sent:
         if not clients:
@@ -89,8 +90,10 @@ class _Chunks(io.RawIOBase):
 
 
 class ForwardOnlyReader(io.BufferedReader):
-    """Wraps a stream as a file that can only seek forward. tarfile passes on data from a file directly, but copies each
-    chunk of a stream twice."""
+    """Wraps a stream as a file that can only seek forward.
+
+    This is faster than tarfile's stream mode, which copies each chunk twice.
+    """
 
     def __init__(self, source: Any) -> None:  # Any: an object with `readinto`
         super().__init__(source)

@@ -26,8 +26,11 @@ class ContainerCommands:
         restart: Callable[[str, Stopping], Awaitable[None]],
         stopping: Callable[[str, Stopping], None],
     ) -> None:
-        """`kill` sends a signal, by name, to a task's main process. `restart` restarts that process in its container.
-        `stopping` sets the signal and grace period for the task's next stop."""
+        """Create the handlers. `kill` sends a signal, by name, to a task's main process.
+
+        `restart` restarts that process in its container. `stopping` sets the signal and grace period for the
+        task's next stop.
+        """
         self._storage = storage
         self._files = files
         self._containers = containers

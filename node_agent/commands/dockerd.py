@@ -1,4 +1,7 @@
-"""Node commands for the Docker daemon on the same machine, which `pyswarm migrate` sends. Only administrators may."""
+"""Node commands with which `pyswarm migrate` accesses the Docker daemon on the same machine.
+
+Only administrators may send them.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ from pyswarm.validation.validate import MAX_SECRET
 
 class DockerCommands:
     def __init__(self, state: Path, images: Images, storage: Storage) -> None:
-        """`state` is the agent's state directory."""
+        """Create the handlers. `state` is the agent's state directory."""
         self._scratch = state / "scratch"
         self._images = images
         self._volumes = DockerVolumes(state / "volumes", storage)
@@ -65,19 +68,26 @@ class DockerCommands:
     async def _read_secret(self, asked: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:
         found = await dockerd.call(asked.socket, "GET", f"/containers/{quote(asked.container, safe='')}/json")
         if not found["State"]["Running"]:
-            raise Conflict(f"container {asked.container[:12]} is no longer running")
+            raise Conflict(
+                f"Docker container {asked.container[:12]} is no longer running, so its secrets cannot be read"
+            )
         await exchange.send(await asyncio.to_thread(read_secret, found["State"]["Pid"], asked.path))
         return {}
 
 
 def read_secret(pid: int, path: str) -> bytes:
-    """Read a secret's file as the process sees it. This needs no program in the image, and no symlink leads out of the
-    container. Raises Invalid unless it is a regular file of a secret's size."""
+    """Read a secret file from the container of the process `pid`.
+
+    No program from the image is run, and symlinks cannot lead out of the container. Raises Invalid unless the
+    path is a regular file within the size limit of a secret.
+    """
     try:
         with mounts.path_in_root(Path(f"/proc/{pid}/root"), path) as file:
             found = file.stat()
             if not stat.S_ISREG(found.st_mode) or found.st_size > MAX_SECRET:
-                raise Invalid(f"{path} in the container is not a secret's file")
+                raise Invalid(
+                    f"{path} in the container is not a secret: it is not a regular file, or it is too large"
+                )
             return file.read_bytes()
     except OSError as error:
         raise Invalid(f"cannot read {path} in the container: {os.strerror(error.errno or 0)}") from None

@@ -27,11 +27,15 @@ class Exchange:
         self._room = asyncio.Semaphore(DEPTH)
 
     def say(self, line: str) -> None:
-        """Send a line of progress."""
+        """Send a line of progress output to the command's caller."""
         self._replies.put_nowait(NodeReply(kind="progress", text=line))
 
     async def send(self, data: bytes, name: str = "") -> None:
-        """Send a chunk of data and the name of the part that it belongs to. Waits while too many chunks are queued."""
+        """Send a chunk of data to the command's caller.
+
+        `name` identifies the part, such as a file, that the chunk belongs to. Waits while too many chunks are
+        queued.
+        """
         await self._room.acquire()
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
@@ -54,7 +58,10 @@ class Exchange:
         raise Unavailable("the image transfer from the other node was interrupted")
 
     async def messages(self) -> AsyncGenerator[bytes]:
-        """Yield the input's messages as they were sent. Raises Unavailable if another one is awaited after the last."""
+        """Yield the command's input messages unchanged.
+
+        Raises Unavailable if the input stream ends while another message is awaited.
+        """
         async for piece in self._more:
             if piece.eof:
                 break
@@ -81,5 +88,5 @@ Handlers = dict[type[NodeRequest[Any]], Handler]
 
 
 def on(request: type[Ask], handler: Callable[[Ask, Exchange], Awaitable[Any]]) -> Handlers:
-    """Return one entry of the handler table."""
+    """Return a handler table with one entry, which maps the command type `request` to `handler`."""
     return {cast("type[NodeRequest[Any]]", request): handler}

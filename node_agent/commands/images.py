@@ -28,7 +28,9 @@ from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
 
 DIRECT_FROM = 8 * 1024 * 1024
-"""Fewer bytes than this go to another node through the manager, whose connections are already open."""
+"""Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
+whose connections are already open.
+"""
 
 
 class ImageCommands:
@@ -41,8 +43,11 @@ class ImageCommands:
         netns: Callable[[str], Path],
         direct: DirectImages | None = None,
     ) -> None:
-        """`scratch` is the directory for archives in transit. `in_use` returns the images that assigned tasks need.
-        `release` unmounts the images that no task uses. `netns` returns the path of a task's network namespace."""
+        """Create the handlers. `scratch` is the directory for archives in transit.
+
+        `in_use` returns the images that assigned tasks need. `release` unmounts the images that no task uses.
+        `netns` returns the path of a task's network namespace.
+        """
         self._images = images
         self._scratch = scratch
         self._in_use = in_use
@@ -170,7 +175,9 @@ class ImageCommands:
         kind, _, task = asked.network.partition(":")
         if kind == "container":
             if not task.isalnum() or not self._netns(task).exists():
-                raise NotFound(f"build.network: task {task} has no network of its own on this node")
+                raise NotFound(
+                    f"build.network: task {task} is not on this node, or has no network namespace of its own"
+                )
             asked = replace(asked, network=f"ns:{self._netns(task)}")
         if asked.context != "-":
             return {"id": await self._images.build(asked, exchange.say)}
@@ -240,7 +247,7 @@ class ImageCommands:
 
     @asynccontextmanager
     async def _work(self, prefix: str) -> AsyncGenerator[Path]:
-        """Provide a temporary directory for one command."""
+        """Provide a temporary directory for the duration of one command."""
         self._scratch.mkdir(parents=True, exist_ok=True)
         work = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=self._scratch, prefix=prefix))
         try:
@@ -250,7 +257,9 @@ class ImageCommands:
 
 
 def _within(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
-    """Return the request with the paths that the client's contexts have on this node."""
+    """Return the build request with its context paths pointing into `root`, where the client's upload was
+    unpacked.
+    """
     further = {
         name: str(root / place) if place.startswith(f"{PACKED}/") else place
         for name, place in asked.additional_contexts.items()

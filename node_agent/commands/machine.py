@@ -16,7 +16,7 @@ class MachineCommands:
     def __init__(
         self, images: Images, storage: Storage, examine: Callable[[ask.Examine], Sequence[Mapping[str, Any]]]
     ) -> None:
-        """`examine` checks the machine's health (see `node_agent.health`)."""
+        """Create the handlers. `examine` checks the machine's health (see `node_agent.health`)."""
         self._images = images
         self._storage = storage
         self._examined = examine

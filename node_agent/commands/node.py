@@ -27,7 +27,7 @@ class Network(Protocol):
 
 class NodeCommands:
     def __init__(self, config: NodeConfig, keep: Callable[..., None], network: Network) -> None:
-        """`keep` persists changed settings."""
+        """Create the handlers. `keep` saves changed node settings to disk."""
         self._network = network
         self._settings = Settings(config, keep)
         self._upgrades = Upgrades(config)

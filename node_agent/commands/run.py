@@ -21,7 +21,10 @@ class Commands:
         }
 
     async def run(self, command: NodeCommand, more: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
-        """Yield progress and data as they are produced, then the result or the error. `more` is the command's input."""
+        """Run a node command, and yield its progress and data as they are produced, then its result or error.
+
+        `more` is the command's input stream.
+        """
         exchange = Exchange(command, more)
         try:
             asked, handler = self._request(command)

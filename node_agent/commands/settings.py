@@ -21,7 +21,7 @@ LISTENERS = ("metrics_addr", "docker_addr")
 """The settings that hold the manager's listen addresses."""
 LISTS = ("insecure_registries", "registry_mirrors", "no_proxy", "generic_resources")
 _PAUSE = 0.5
-"""Seconds between the response and the restart."""
+"""Seconds between answering a settings change and restarting the daemons."""
 
 
 def shown(config: NodeConfig) -> Mapping[str, Any]:
@@ -30,10 +30,10 @@ def shown(config: NodeConfig) -> Mapping[str, Any]:
 
 
 class Settings:
-    """Handles `node.settings`."""
+    """Handles the node command `node.settings`, which shows and changes the node's settings."""
 
     def __init__(self, config: NodeConfig, keep: Callable[..., None]) -> None:
-        """`keep` persists changed settings (see `Agent`)."""
+        """Create the handler. `keep` saves changed node settings to disk."""
         self._config = config
         self._keep = keep
 

@@ -47,7 +47,13 @@ class Upgrades:
         progress = installing.read(self._directory)
         unfinished = progress.phase in ("installing", "trying")
         if unfinished and not self._works() and installing.read(self._directory) == progress:
-            return installing.Progress("failed", "the installer was interrupted")
+            return installing.Progress(
+                "failed",
+                (
+                    "the upgrade's installer was interrupted, for example by a reboot: run `pyswarm upgrade` "
+                    "again"
+                ),
+            )
         return installing.read(self._directory) if unfinished else progress
 
     async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
@@ -112,9 +118,12 @@ class Upgrades:
     def _packages(self, names: Sequence[str]) -> list[str]:
         for name in names:
             if not (self._incoming / name).is_file() or Path(name).name != name:
-                raise Invalid(f"this node has no package {name!r}: send it first")
+                raise Invalid(
+                    f"package {name!r} has not been uploaded to this node: upload it before starting the "
+                    "upgrade"
+                )
         if not names:
-            raise Invalid("specify the packages to install")
+            raise Invalid("the upgrade request names no packages to install")
         return [str(self._incoming / name) for name in names]
 
 

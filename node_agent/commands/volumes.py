@@ -33,7 +33,9 @@ class VolumeCommands:
         removal: Callable[[Collection[str]], Awaitable[None]],
         tasks: Callable[[], Mapping[str, Task]],
     ) -> None:
-        """`removal` and `tasks`: see `Worker`."""
+        """Create the handlers. `removal` waits until removed tasks are cleaned up, and `tasks` returns the
+        node's tasks (see `Worker`).
+        """
         self._tasks = tasks
         self._storage = storage
         self._removal = removal

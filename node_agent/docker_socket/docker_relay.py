@@ -1,6 +1,8 @@
 """The Docker socket on a worker: accepts connections from containers and relays them to the managers.
 
-The socket exists only while the managers allow this node to have it. They check again for each connection."""
+The socket exists only while the managers allow this node to have it. The managers check that permission again
+for each connection.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ Dial = Callable[[AsyncIterator[bytes], str], AsyncGenerator[bytes]]
 
 
 class DockerRelay:
-    """Serves the socket at `path`, in its own directory."""
+    """Serves the Docker socket at `path` on a worker, and relays its connections to the managers."""
 
     def __init__(self, path: Path, dial: Dial) -> None:
         self._path = path
@@ -81,7 +83,7 @@ class DockerRelay:
                     writer.write(data)
                     await writer.drain()
         except PyswarmError as error:
-            log.info("a container's connection to Docker's socket ended: %s", error)
+            log.info("a container's connection to the Docker socket was closed: %s", error)
             if not begun:
                 writer.write(_refusal(str(error)))
         except OSError:

@@ -37,13 +37,20 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
             try:
                 if not _same(own, task.status.pid, mount.target):
                     mounts.rebind(own, task.status.pid, mount.target, read_only=mount.read_only)
-                    log.info("%s now has the restarted manager's socket", task.name)
+                    log.info("remounted the restarted manager's Docker socket in container %s", task.name)
             except OSError as error:
-                log.warning("cannot give %s the restarted manager's socket: %s", task.name, error)
+                log.warning(
+                    "cannot remount the restarted manager's Docker socket in container %s: %s",
+                    task.name,
+                    error,
+                )
 
 
 def _same(own: Path, pid: int, target: str) -> bool:
-    """Return whether the process sees `own` at `target`. Also returns True if the process is exiting."""
+    """Return whether the process `pid` sees the current socket file, `own`, at the path `target`.
+
+    Also returns True if the process is exiting.
+    """
     root = Path(f"/proc/{pid}/root")
     with suppress(FileNotFoundError, ProcessLookupError), mounts.path_in_root(root, target) as seen:
         return seen.samefile(own)

@@ -12,7 +12,10 @@ from pyswarm.transport.message import own_fields
 
 
 def examine(config: NodeConfig | None, now: float, asked: Examine) -> Sequence[Mapping[str, Any]]:
-    """Return the answer to an `Examine` command. `now` is this machine's time."""
+    """Check this machine's health for `pyswarm doctor`, and return the findings.
+
+    `now` is this machine's time.
+    """
     ways = [facts.Way(**each) for each in asked.ways]
     found = checks.findings(facts.gather(config, now, asked.now, ways, resolving=True))
     return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]

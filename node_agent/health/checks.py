@@ -1,4 +1,4 @@
-"""Evaluates the facts that were gathered about a machine. Pure.
+"""Evaluates the facts that were gathered about a machine's health. It does no I/O.
 
 Each check covers one subject and yields findings: a problem, and the command or step that fixes it.
 """
@@ -15,18 +15,24 @@ from pyswarm.objects import Finding
 
 MIB, GIB = 1 << 20, 1 << 30
 FULL = 0.02, 512 * MIB
-"""A disk takes no new containers when its free space is below both this share and this many bytes."""
+"""A disk counts as full, and its node gets no new containers, when the free space is below both this fraction
+and this many bytes.
+"""
 NEARLY_FULL = 0.10, 5 * GIB
 FEW_FILES = 0.01
 LITTLE_MEMORY = 0.03, 256 * MIB
 CLOCK_OFF = 2.0
-"""The offset in seconds from the managers' clock at which a node's clock is reported."""
+"""A node's clock is reported as a problem if it differs from the managers' clock by this many seconds."""
 CLOCK_WRONG = 60.0
 RENEWAL_LATE = 7 * 86_400.0
-"""A long-lived certificate should have been renewed well before it has only this many seconds left."""
+"""A long-lived certificate with fewer than this many seconds left is reported, because it should have been
+renewed much earlier.
+"""
 FULL_STORE = 0.8
 SLOW_WRITES = 0.05
-"""The share of etcd's writes that may be slow. etcd expects a write to take 10 ms."""
+"""The fraction of etcd's disk writes that may be slow before the disk is reported. etcd expects a write to
+take 10 ms.
+"""
 OLDEST_KERNEL = (5, 4)
 CONTROLLERS = ("cpu", "memory", "pids")
 
@@ -44,14 +50,17 @@ def kernel(facts: MachineState) -> Iterator[Finding]:
     if facts.kernel and _numbers(facts.kernel)[:2] < OLDEST_KERNEL:
         yield Finding(
             check="kernel",
-            text=f"Linux {facts.kernel} is older than {'.'.join(map(str, OLDEST_KERNEL))}, the oldest that is tested",
+            text=(
+                f"Linux {facts.kernel} is older than {'.'.join(map(str, OLDEST_KERNEL))}, the oldest "
+                "kernel that pyswarm is tested on"
+            ),
             remedy="apt-get install linux-image-amd64, and reboot",
         )
     if facts.missing_modules:
         names = " ".join(facts.missing_modules)
         yield Finding(
             check="kernel",
-            text=f"the kernel lacks {names.replace(' ', ', ')}: containers get no network",
+            text=f"the kernel lacks {names.replace(' ', ', ')}: container networks cannot be created",
             remedy=f"modprobe -a {names}; if they do not exist, install the distribution's full kernel and reboot",
             severe=True,
         )
@@ -62,10 +71,13 @@ def cgroups(facts: MachineState) -> Iterator[Finding]:
     if lacking:
         yield Finding(
             check="cgroups",
-            text=f"no cgroup controller for {', '.join(lacking)}: such container limits cannot be enforced",
+            text=(
+                f"no cgroup controller for {', '.join(lacking)}: containers' limits on these resources "
+                "cannot be enforced"
+            ),
             remedy="add cgroup_enable=memory to the kernel's command line, and reboot"
             if "memory" in lacking
-            else "configure the init system, or this machine's host, to delegate them",
+            else "configure the init system, or this machine's host, to delegate these cgroup controllers",
         )
 
 
@@ -107,7 +119,7 @@ def disks(facts: MachineState) -> Iterator[Finding]:
             yield Finding(
                 check="disk",
                 text=f"the disk of {disk.path} is read-only: the kernel has found errors on it",
-                remedy="see dmesg, check the file system (fsck) and mount it again",
+                remedy="check `dmesg`, repair the file system with fsck, and mount it again",
                 severe=True,
             )
             continue
@@ -121,14 +133,14 @@ def _space(disk: Disk) -> Iterator[Finding]:
             check="disk",
             text=f"the disk of {disk.path} is {'full' if full else 'nearly full'}: {human.binary_size(disk.free)} of "
             f"{human.binary_size(disk.size)} are free",
-            remedy="pyswarm system df shows what takes space, pyswarm system prune frees it",
+            remedy="`pyswarm system df` shows what uses the space, and `pyswarm system prune` frees it",
             severe=full,
         )
     elif disk.files and disk.free_files < FEW_FILES * disk.files:
         yield Finding(
             check="disk",
             text=f"the disk of {disk.path} has only {disk.free_files} free inodes",
-            remedy="run pyswarm system prune; df -i shows the inode usage",
+            remedy="run `pyswarm system prune`; `df -i` shows the inode usage",
             severe=True,
         )
 
@@ -142,8 +154,14 @@ def memory(facts: MachineState) -> Iterator[Finding]:
     if facts.memory and _below(facts.memory_free, facts.memory, LITTLE_MEMORY):
         yield Finding(
             check="memory",
-            text=f"{human.binary_size(facts.memory_free)} of {human.binary_size(facts.memory)} of memory are free",
-            remedy="pyswarm stats shows which containers use it; deploy.resources.limits.memory limits them",
+            text=(
+                f"memory is low: {human.binary_size(facts.memory_free)} of "
+                f"{human.binary_size(facts.memory)} are free"
+            ),
+            remedy=(
+                "`pyswarm stats` shows which containers use the memory; limit them with "
+                "deploy.resources.limits.memory"
+            ),
         )
 
 
@@ -169,14 +187,16 @@ def certificate(facts: MachineState) -> Iterator[Finding]:
         yield Finding(
             check="certificate",
             text=f"the node's certificate expired {human.duration(-left).lower()} ago",
-            remedy="run pyswarm leave --force on the node, and join again",
+            remedy="run `pyswarm leave --force` on the node, and join again",
             severe=True,
         )
     elif until and left < min(RENEWAL_LATE, (until - since) / 10):
         yield Finding(
             check="certificate",
             text=f"the node's certificate expires in {human.duration(left).lower()}, and was not renewed",
-            remedy="see the agent's log: it has to reach a manager on port 2378",
+            remedy=(
+                "check the agent's log: to renew the certificate, the agent must reach a manager on port 2378"
+            ),
         )
 
 
@@ -188,7 +208,7 @@ def names(facts: MachineState) -> Iterator[Finding]:
         yield Finding(
             check="dns",
             text="/etc/resolv.conf has no nameserver: containers can resolve each other's names, but no external ones",
-            remedy="add a line `nameserver ADDRESS` to it",
+            remedy="add a line `nameserver ADDRESS` to /etc/resolv.conf",
         )
 
 
@@ -200,7 +220,7 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
         check="dns",
         text=f"{', '.join(facts.silent_nameservers)} of /etc/resolv.conf {_do(facts.silent_nameservers)} not answer: "
         + ("external names cannot be resolved" if every else "lookups that try it first are delayed"),
-        remedy="configure another nameserver there, or open UDP port 53 to it",
+        remedy="configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one",
     )
 
 
@@ -214,19 +234,22 @@ def store(facts: MachineState) -> Iterator[Finding]:
         yield Finding(
             check="etcd",
             text=f"this manager's etcd does not answer: {found.error}",
-            remedy="see its last lines: tail /var/lib/pyswarm/etcd/etcd.log",
+            remedy="check etcd's log: tail /var/lib/pyswarm/etcd/etcd.log",
         )
     elif not found.leads:
         yield Finding(
             check="etcd",
-            text="the managers have no leader: nothing can be changed",
-            remedy="more than half of them have to be up and connected: pyswarm node ls",
+            text="the managers have no leader, so the cluster cannot be changed",
+            remedy="more than half of the managers must be up and connected: check `pyswarm node ls`",
         )
     if found.quota and found.size > FULL_STORE * found.quota:
         yield Finding(
             check="etcd",
-            text=f"the store uses {human.binary_size(found.size)} of a quota of {human.binary_size(found.quota)}",
-            remedy="run pyswarm backup, then remove unused secrets, configs and services",
+            text=(
+                f"the cluster's store (etcd) uses {human.binary_size(found.size)} of a quota of "
+                f"{human.binary_size(found.quota)}"
+            ),
+            remedy="run `pyswarm backup`, then remove unused secrets, configs and services",
         )
     if found.slow > SLOW_WRITES:
         yield Finding(
@@ -248,12 +271,15 @@ def _closed(way: Way) -> Finding:
         return Finding(
             check="ports",
             text=f"{way.name} refuses connections to {place} ({way.what})",
-            remedy=f"on {way.name}: run pyswarm start, and check whether its firewall rejects the port",
+            remedy=f"on {way.name}: run `pyswarm start`, and check whether its firewall rejects the port",
         )
     return Finding(
         check="ports",
         text=f"{way.name} does not answer at {place} ({way.what}): {way.error}",
-        remedy=f"open the port in all firewalls between the two; nft list ruleset on {way.name} shows its rules",
+        remedy=(
+            f"open the port in all firewalls between the two machines; `nft list ruleset` on {way.name} "
+            "shows its rules"
+        ),
     )
 
 

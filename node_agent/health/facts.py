@@ -25,7 +25,7 @@ PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
 _ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
-"""The link types that networks are built from."""
+"""The kinds of network interface that the kernel must support for container networks."""
 ANSWER_TIME = 2.0
 """Seconds that another machine has to accept a connection."""
 
@@ -42,12 +42,11 @@ class Disk:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Way:
-    """A connection to another machine that is tested from here, and its result."""
+    """A TCP connection to another machine that the health check tests, and its result."""
 
     name: str
     address: str
     port: int = 0
-    """0 for the machine itself."""
     what: str = ""
     error: str = ""
     """`refused`, `no answer` or the kernel's error; "" if the connection succeeded."""
@@ -55,14 +54,17 @@ class Way:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineState:
-    """The facts about a machine. Those that were not gathered keep their defaults, which no check reports."""
+    """The facts gathered about a machine's health.
+
+    Fields that were not gathered keep their defaults, which no check reports as a problem.
+    """
 
     now: float
     kernel: str = ""
     missing_modules: tuple[str, ...] = ()
     controllers: frozenset[str] = frozenset({"cpu", "memory", "pids"})
     programs: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Program -> version; "" for one that is missing."""
+    """Maps each required program to its version, or to "" if it is not installed."""
     disks: tuple[Disk, ...] = ()
     memory: int = 0
     memory_free: int = 0
@@ -74,7 +76,7 @@ class MachineState:
     silent_nameservers: tuple[str, ...] = ()
     """The nameservers that were queried and did not answer."""
     store: Store = field(default_factory=Store)
-    """A manager's etcd."""
+    """The state of etcd, if this node is a manager."""
     ways: tuple[Way, ...] = ()
 
 
@@ -156,7 +158,10 @@ def _version(program: str) -> str:
 
 
 def _missing_links() -> tuple[str, ...]:
-    """Return the link types that the kernel cannot create. Each is tried in a temporary network namespace."""
+    """Return the kinds of network interface that the kernel cannot create.
+
+    Each is tried in a temporary network namespace.
+    """
     if os.geteuid() != 0:
         return ()
     more = {"vxlan": ("id", "1", "dstport", "4789")}

@@ -12,7 +12,7 @@ _QUESTION = b"\x50\x53\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + b"\x00" + b"\x
 
 
 def silent(servers: Iterable[str], port: int = 53) -> Sequence[str]:
-    """Return the servers that do not answer."""
+    """Return the nameservers that do not answer a test query."""
     servers = list(servers)
     with ThreadPoolExecutor(max_workers=8) as pool:
         answers = pool.map(_answers, servers, [port] * len(servers))

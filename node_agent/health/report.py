@@ -16,14 +16,20 @@ from pyswarm.objects import Finding
 
 HEALTHY_PERIOD = 3600.0
 UNHEALTHY_PERIOD = 60.0
-"""Seconds between full checks, without and with findings. A full check starts a dozen programs."""
+"""Seconds between full health checks, for a node without problems and for one with problems. A full check
+starts a dozen programs.
+"""
 AT_HAND = ("disk", "memory", "certificate")
-"""The cheap checks. Only these keep tasks off a node: one that runs containers disproves the other severe findings."""
+"""The checks that are cheap to run. Only their findings keep new tasks off a node, because a node that
+already runs containers cannot have the other severe problems.
+"""
 
 
 class HealthMonitor:
-    """Keeps the node's current findings. Nameservers and ports are tested only after `doctor` found a problem with
-    them."""
+    """Keeps the list of this node's current health problems.
+
+    Nameservers and ports are tested only after `pyswarm doctor` has found a problem with them.
+    """
 
     def __init__(self, config: Callable[[], NodeConfig], clock: Clock) -> None:
         self._config = config
@@ -39,7 +45,10 @@ class HealthMonitor:
         return (*checks.findings(state), *(replace(each, severe=False) for each in mild))
 
     def examine(self, asked: Examine) -> Sequence[Mapping[str, Any]]:
-        """Answer `doctor`. Its findings are checked again soon, and are reported to the managers if they persist."""
+        """Run the health checks for `pyswarm doctor`.
+
+        The problems found are checked again soon, and are reported to the managers if they persist.
+        """
         found = health.examine(self._config(), self._clock.now(), asked)
         self._doubted |= {each["check"] for each in found}
         if found:
@@ -47,7 +56,10 @@ class HealthMonitor:
         return found
 
     async def look(self, clock_offset: float) -> None:
-        """Run the full check if it is due. `clock_offset` is the seconds that this machine is ahead of the managers."""
+        """Run the full health check if it is due.
+
+        `clock_offset` is the number of seconds by which this machine's clock is ahead of the managers'.
+        """
         self._offset = clock_offset
         if self._clock.monotonic() < self._due:
             return

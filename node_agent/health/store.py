@@ -17,17 +17,19 @@ ANSWER_TIME = 3.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Store:
     error: str = ""
-    """Why it did not answer."""
+    """The reason why etcd did not answer, or ""."""
     leads: bool = True
     """Whether the Raft group has a leader."""
     size: float = 0.0
     quota: float = 0.0
     slow: float = 0.0
-    """The share of writes to the disk that took longer than `SLOW`."""
+    """The fraction of etcd's disk writes that took longer than `SLOW` seconds."""
 
 
 SLOW = 0.128
-"""Seconds; one of the bounds of etcd's histogram."""
+"""A disk write that takes more seconds than this counts as slow. The value is one of the bucket bounds of
+etcd's histogram.
+"""
 
 
 class _LocalConnection(http.client.HTTPConnection):
@@ -54,7 +56,7 @@ def look(config: NodeConfig) -> Store:
 
 
 def read(metrics: str) -> Store:
-    """Parse the text of etcd's `/metrics`. Pure."""
+    """Parse the text of etcd's `/metrics` endpoint."""
 
     def value(name: str) -> float:
         found = re.search(rf"^{re.escape(name)} (\S+)$", metrics, re.MULTILINE)

@@ -11,7 +11,7 @@ from pyswarm.api import MachineStats
 
 class MachineUsage:
     def __init__(self, state_dir: Path, stat: Path = Path("/proc/stat")) -> None:
-        """The reported disk is the one that holds `state_dir`."""
+        """Create the sampler. The reported disk is the one that holds `state_dir`."""
         self._state_dir, self._stat = state_dir, stat
         self._previous = (0, 0)
 

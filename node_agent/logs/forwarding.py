@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 RETRY = 5.0
 """Seconds before retrying a server that failed."""
 _BATCH = 256
-"""Lines between saves of the forwarded position."""
+"""Number of lines that are forwarded between two saves of the position in the log."""
 
 
 class Forwarder:
@@ -95,8 +95,10 @@ class Forwarder:
 
 
 def _read(mark: Path) -> tuple[Mark, Mark]:
-    """Return the last record that was sent, and the one after which reading resumes. The second is earlier while one
-    stream has an unfinished line and the other one continues."""
+    """Read the saved forwarding position: the last log record that was sent, and the record after which
+    reading resumes. The second is earlier if stdout or stderr had an unfinished line while the other stream
+    continued.
+    """
     try:
         numbers = [int(word) for word in mark.read_text().split()]
     except (FileNotFoundError, ValueError):
@@ -132,7 +134,9 @@ def origin(task: Task, node: Node) -> Origin:
 
 
 def _selected(values: Mapping[str, str], options: Mapping[str, str], option: str) -> dict[str, str]:
-    """Return the values whose names `option` lists, or the option `OPTION-regex` matches."""
+    """Select the labels or environment variables to send with log messages: those named in the log option
+    `option`, or matched by `OPTION-regex`.
+    """
     names = {name.strip() for name in options.get(option, "").split(",")}
     pattern = options.get(f"{option}-regex", "")
     return {

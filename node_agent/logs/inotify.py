@@ -25,7 +25,7 @@ Changed = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Subscription:
-    """One watcher of one directory."""
+    """A callback that is subscribed to the inotify events of one directory."""
 
     watch: int
     changed: Changed

@@ -1,7 +1,7 @@
-"""Joins the pieces in which conmon records a container's output into the messages that log servers get. Pure.
+"""Joins the pieces in which conmon records a container's output into the messages that log servers get.
 
-conmon ends a record wherever one of its reads ends, also in the middle of a short line. Like Docker, this joins each
-stream's pieces up to the newline, and splits only lines of more than 16 KiB.
+conmon ends a record wherever one of its reads ends, also in the middle of a short line. Like Docker, this
+module joins each stream's pieces up to the newline, and splits only lines of more than 16 KiB.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ LONGEST = 16 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """Marks a message as one part of a line that was too long."""
+    """Marks a log message as one part of a line that was too long to send whole."""
 
     line_id: str
-    """The same for all parts of the line."""
+    """An id that all parts of the same line share."""
     ordinal: int
-    """Starts at 1."""
+    """The part's position in the line, starting at 1."""
     last: bool
 
 
@@ -33,14 +33,17 @@ class LineJoiner:
     def __init__(self) -> None:
         self._unfinished: dict[str, LogLine] = {}
         self._parts: dict[str, Part] = {}
-        """By stream: the last part of a long line that continues."""
+        """For stdout and stderr: the last part sent of a long line that is not finished yet."""
 
     @property
     def holds_data(self) -> bool:
         return bool(self._unfinished)
 
     def add(self, piece: LogLine) -> Joined | None:
-        """Return the message that this piece completes, if any. It has the time of its first piece."""
+        """Add a piece of output, and return the log message that it completes, if any.
+
+        The message has the time of its first piece.
+        """
         start = self._unfinished.pop(piece.stream, None)
         line = piece if start is None else replace(start, data=start.data + piece.data)
         complete = line.data.endswith(b"\n")
@@ -50,7 +53,7 @@ class LineJoiner:
         return line, self._part(line, last=complete)
 
     def finish(self) -> list[Joined]:
-        """Return the last lines of a container that exited without ending them."""
+        """Return the remaining partial lines of a container that exited without a final newline."""
         lines, self._unfinished = self._unfinished.values(), {}
         return [(line, self._part(line, last=True)) for line in lines]
 

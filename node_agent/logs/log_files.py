@@ -32,7 +32,7 @@ DEFAULT_MAX_FILES = 5
 _CHUNK = 1 << 18
 _PIECE = 1 << 12
 _HEAD = 64
-"""Bytes of a line that hold its time and stream."""
+"""Number of bytes at the start of a log line that hold its time and stream."""
 _TICK = 2.0
 """Seconds after which a follower checks the file anyway, in case an event was lost."""
 
@@ -246,7 +246,9 @@ class _Files:
         self.start(1, 0)
 
     def _position_in(self, others: _Files) -> int:
-        """Return the current file's index in `others`, or -1 if it was rotated away or there is none."""
+        """Return the index in `others` of the log file that is being read, or -1 if it was rotated away or
+        none is open.
+        """
         if self.descriptors:
             own = os.fstat(self.descriptors[0])
             for index, descriptor in enumerate(others.descriptors):
@@ -256,7 +258,7 @@ class _Files:
 
 
 class Logs:
-    """Implements the agent's `LogPort` for one state directory, and rotates its log files."""
+    """Reads, follows and rotates the container logs in one agent's state directory. Implements `LogPort`."""
 
     def __init__(self, paths: Paths, *, clock: Clock | None = None) -> None:
         self._paths = paths
@@ -264,7 +266,7 @@ class Logs:
         self._inotify: inotify.Inotify | None = None
 
     async def read(self, task_id: str, wanted: Wanted) -> AsyncIterator[LogLine]:
-        """See LogPort."""
+        """Yield the selected lines of a task's log in order, starting with the rotated files."""
         parser = Parser(task_id)
         async for lines in self.batches(task_id, wanted):
             for text in lines:
@@ -273,7 +275,10 @@ class Logs:
                     yield line
 
     async def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
-        """See LogPort. Following stops when the container has exited and its last line was read."""
+        """Yield the selected lines of a task's log in batches, unparsed.
+
+        Following stops when the container has exited and its last line was read.
+        """
         files = _Files(self._paths.log(task_id))
         try:
             files.open()
@@ -375,8 +380,11 @@ class _LineFilter:
     """Filters log lines by stream and time."""
 
     def __init__(self, wanted: Wanted, written: float) -> None:
-        """`written` is the log's modification time. If that is not after `until`, a later line means that the clock was
-        set back, so matching lines may still follow it."""
+        """Create the filter. `written` is the log's modification time.
+
+        If it is not after `until`, a line newer than `until` means that the clock was set back, so matching
+        lines may still follow.
+        """
         self._in_order = written > wanted.until
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
@@ -488,7 +496,7 @@ def _reopen(control: Path) -> bool:
 
 
 def _is_monitor(pid: str, task_id: str) -> bool:
-    """Return whether the process with this pid is running and is the task's monitor."""
+    """Return whether the process with this pid is running and is the task's conmon."""
     with suppress(OSError):
         return task_id.encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
     return False

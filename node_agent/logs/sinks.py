@@ -101,7 +101,7 @@ def _unix(path: str, kinds: Sequence[socket.SocketKind]) -> socket.socket:
                 raise
         else:
             return connection
-    raise AssertionError("there is a kind to try")
+    raise AssertionError("at least one socket type is tried")
 
 
 def _text(line: LogLine) -> str:
@@ -140,8 +140,9 @@ def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
 
 
 def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> str:
-    """Return a message of RFC 3164, of RFC 5424 with seconds or microseconds, or by default of syslog(3). That one has
-    no host name, which journald would take for the tag."""
+    """Format a log line as a syslog message: RFC 3164, RFC 5424 with seconds or microseconds, or by default
+    the format of syslog(3). The default format has no host name, which journald would mistake for the tag.
+    """
     priority = f"<{facility * 8 + _LEVELS[line.stream]}>"
     moment = datetime.fromtimestamp(line.nanos / 1e9, UTC)
     process = os.getpid()
@@ -257,7 +258,7 @@ def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
 
 
 class _AcknowledgedSink(Sink):
-    """A line counts as sent only once fluentd has acknowledged it."""
+    """A connection to fluentd on which a line counts as sent only once fluentd has acknowledged it."""
 
     def send(self, line: LogLine, part: Part | None = None) -> None:
         for message in self._messages(line, part):
@@ -275,8 +276,9 @@ class _AcknowledgedSink(Sink):
 def fluentd_message(
     line: LogLine, origin: Origin, part: Part | None = None, *, precise: bool = False
 ) -> bytes:
-    """Return the forward protocol's message mode, [tag, time, record], as MessagePack. If `precise`, the time is an
-    EventTime with nanoseconds."""
+    """Encode a log line for fluentd's forward protocol, as the MessagePack array [tag, time, record]. If
+    `precise`, the time is an EventTime with nanoseconds.
+    """
     record = {
         "container_id": origin.task_id,
         "container_name": f"/{origin.name}",

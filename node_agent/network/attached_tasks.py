@@ -1,4 +1,4 @@
-"""Stores the state of each attached task that cannot be read back from the kernel, in one file per task."""
+"""Stores, in one file per task, the parts of a task's network state that cannot be read back from the kernel."""
 
 from __future__ import annotations
 
@@ -17,9 +17,11 @@ class AttachedTask:
     local_address: str = ""
     ports: tuple[PortConfig, ...] = ()
     address: str = ""
-    """The task address that its host-mode ports forward to."""
+    """The task's IP address to which its host-mode ports are forwarded."""
     places: tuple[str, ...] = ()
-    """The network ids by interface position, if that differs from the order of the task's attachments."""
+    """The task's network ids in the order of its interfaces (eth0, eth1, ...), if that differs from the order
+    of its attachments.
+    """
 
 
 class AttachedTasks:
@@ -60,7 +62,7 @@ class AttachedTasks:
             (self._directory / f"{task_id}.json").unlink(missing_ok=True)
 
     def remove(self) -> None:
-        """Remove the directory, including files that a previous agent left in it."""
+        """Remove the directory of task records, including files that a previous agent left in it."""
         for path in sorted(self._directory.glob("*")):
             path.unlink()
         with contextlib.suppress(FileNotFoundError):

@@ -53,9 +53,12 @@ class Conntrack:
     def connections(
         self, protocols: Collection[int], family: int = socket.AF_INET, answers_from: str = ""
     ) -> list[Connection]:
-        """Return the connections of these protocols, and with `answers_from` only those that this IPv4 address responds
-        to. Kernels from 5.8 apply one of the two filters themselves. Their address filter is wrong for IPv6: it drops
-        the matching entries."""
+        """Return the tracked connections of these protocols. With `answers_from`, return only those whose
+        replies come from that IPv4 address.
+
+        Linux 5.8 and later apply one of the two filters in the kernel. The kernel's address filter is not
+        used for IPv6, where it wrongly drops the matching entries.
+        """
         head = struct.pack("=BBH", family, 0, 0)
         wanted = flags = b""
         if answers_from:
@@ -78,7 +81,9 @@ class Conntrack:
         ]
 
     def behind(self, inner: Connection) -> Connection | None:
-        """Return the connection in this namespace that continues as `inner`, which another namespace tracks."""
+        """Return this namespace's entry for a connection that was forwarded into another namespace, where it
+        is tracked as `inner`.
+        """
         ports = attr(1, bytes([inner.protocol]))
         ports += attr(2, struct.pack("!H", inner.destination_port)) + attr(
             3, struct.pack("!H", inner.source_port)

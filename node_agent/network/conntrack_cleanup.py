@@ -18,10 +18,11 @@ from node_agent.network.resets import Prompter
 
 _UDP = (socket.IPPROTO_UDP,)
 _CONNECTED = (socket.IPPROTO_TCP, 132)
-"""TCP and SCTP."""
+"""The IP protocol numbers of the connection-oriented protocols, TCP and SCTP."""
 _ONE_BY_ONE = 4
-"""Up to this many IPv4 addresses, the kernel is queried per address, which scans its table each time. For more, all
-connections are fetched, at a cost that grows with their number."""
+"""For up to this many IPv4 addresses, the kernel is queried once per address, and scans its conntrack table
+each time. For more addresses, all connections are fetched, at a cost that grows with their number.
+"""
 
 
 class Memory:
@@ -38,7 +39,7 @@ class Memory:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """The plans that determine where connections are routed."""
+    """The plans of this node's networks and published ports, which determine where connections are routed."""
 
     networks: Mapping[str, NetworkPlan] = field(default_factory=dict[str, NetworkPlan])
     ports: PortPlan = field(default_factory=PortPlan)
@@ -53,11 +54,13 @@ def changed_networks(old: Known, new: Known) -> Iterator[tuple[NetworkPlan, Netw
 
 
 class Leftovers:
-    """Collects the connections that have become stale since the last cleanup."""
+    """Collects the conntrack entries that have become stale since the last cleanup, and deletes them."""
 
     def __init__(self) -> None:
         self._targets: dict[tuple[str, int], frozenset[str]] = {}
-        """For UDP: (address, port or 0 for any port) -> the valid backends."""
+        """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid
+        for it.
+        """
         self._ports: set[int] = set()
         """The host's UDP ports whose destination has changed."""
         self._gone: set[str] = set()
@@ -67,8 +70,12 @@ class Leftovers:
         return bool(self._targets or self._ports or self._gone)
 
     def note(self, old: Known, new: Known) -> None:
-        """Record the connections that a change makes stale. For UDP that is every removed backend, because its clients
-        cannot notice. For TCP it is only tasks that are gone, because a stopping task closes its connections itself."""
+        """Record which connections a change of the plans makes stale.
+
+        For UDP, these are the connections to every removed backend, because their clients cannot notice the
+        removal. For TCP, they are only the connections to tasks that are gone, because a stopping task closes
+        its connections itself.
+        """
         self._targets.update(_changed_targets(old, new))
         before, after = _host_ports(old.ports), _host_ports(new.ports)
         self._ports.update(
@@ -109,7 +116,10 @@ def _answered_by(table: Conntrack, family: int, addresses: Collection[str]) -> l
 
 
 def _reset(connection: Connection, fabric: Memory, host: Memory) -> None:
-    """Reset a connection. An external client is reset from the host, using the address that it connected to."""
+    """Reset a TCP connection whose server is gone.
+
+    An external client gets the reset from the host's namespace, from the address that it connected to.
+    """
     outer = host.table.behind(connection)
     item, memory = (outer, host) if outer is not None else (connection, fabric)
     memory.prompter.prompt((item.source, item.source_port), (item.destination, item.destination_port))

@@ -19,14 +19,16 @@ _NAMES = ("hosts", "hostname", "resolv.conf")
 
 class ContainerFiles:
     def __init__(self, paths: Paths, resolv_path: Path) -> None:
-        """`resolv_path` is the host's resolv.conf."""
+        """Create the writer. `resolv_path` is the path of the host's resolv.conf."""
         self._paths = paths
         self._resolv_path = resolv_path
         self._resolv: tuple[int, ResolvConf] = (0, ResolvConf())
 
     def write(self, task: Task, wanted: TaskPlan, host_address: str) -> Sequence[BindMount]:
-        """Write the files and return their bind mounts. `host_address` is the address at which the container reaches
-        the host."""
+        """Write a task's hosts, hostname and resolv.conf, and return their bind mounts.
+
+        `host_address` is the address at which the container reaches the host.
+        """
         spec = task.spec.container
         host = self._host_resolv()
         if spec.network_mode == "host":

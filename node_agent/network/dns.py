@@ -31,7 +31,9 @@ _log = logging.getLogger(__name__)
 
 RESOLVER_PORT = 65053
 TTL = 2
-"""Seconds. It is short because a name's addresses change with every task (Swarm's 600 s is a common complaint)."""
+"""The TTL of DNS answers in seconds. It is short because a name's addresses change with every task (Swarm's
+600 s is a common complaint).
+"""
 A, PTR, AAAA, OPT, ANY = 1, 12, 28, 41, 255
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
 _PLAIN_UDP_LIMIT = 512
@@ -44,18 +46,20 @@ _NEXT_SERVER = 1.0
 _RETRY_CODES = (SERVFAIL, REFUSED)
 """Response codes after which another server is tried."""
 _MAX_UPSTREAM = 512
-"""The most concurrent forwarded queries. Further ones get SERVFAIL, so that a flood stays cheap."""
+"""The maximum number of queries that are forwarded to upstream servers at the same time. Further ones get
+SERVFAIL, so that a flood stays cheap.
+"""
 _MAX_TCP = 64
-"""The most concurrent TCP connections per task."""
+"""The maximum number of concurrent DNS connections over TCP per task."""
 _TCP_IDLE = 10.0
 _BURST = 32
 """Datagrams read per wake-up of one socket, so that one task cannot starve the others."""
 _MOST_KNOWN, _MOST_TURNS = 256, 16
-"""The most cached answers per task, and the most addresses in a cached answer."""
+"""The maximum number of cached answers per task, and the maximum number of addresses in a cached answer."""
 _HEADER = struct.Struct("!HHHHHH")
 
 _Ask = Callable[[str], Awaitable[bytes]]
-"""Sends one query to a server."""
+"""A function that sends one DNS query to a server and returns the response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +69,7 @@ class Query:
     id: int
     flags: int
     name: str
-    """Lower case, without the final dot."""
+    """The queried name in lower case, without the final dot."""
     type: int
     question: bytes
     """The question section as received, because the answer must preserve its letter case."""
@@ -173,10 +177,11 @@ def reverse_address(name: str) -> str | None:
 
 
 def answer(query: Query, zones: Sequence[Zone], turn: int, limit: int, stack: str = "") -> bytes | None:
-    """Answer a query from the zones of a task in `stack`. Returns None if the name is not in them and must be
-    forwarded.
+    """Answer a DNS query from the zones of a task's networks. `stack` is the task's stack. Returns None if
+    the name is in none of the zones and must be forwarded.
 
-    `turn` rotates the addresses, to spread the clients that always use the first one."""
+    `turn` rotates the addresses, to spread the load of clients that always use the first one.
+    """
     addresses = lookup(zones, query.name, stack)
     if addresses is not None:
         wanted = [a for a in addresses if query.type in ((AAAA, ANY) if ":" in a else (A, ANY))]
@@ -210,14 +215,14 @@ class Client:
 
     task_id: str
     networks: tuple[str, ...] = ()
-    """The ids of its networks, in attachment order."""
+    """The ids of the task's networks, in attachment order."""
     search: tuple[str, ...] = ()
-    """The same ids, in lookup order."""
+    """The ids of the task's networks, in the order in which names are looked up."""
     links: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The task's `links`: lower-case alias -> the name that it stands for."""
+    """The task's `links`: maps each lower-case alias to the name that it stands for."""
     stack: str = ""
     upstream: tuple[str, ...] = ()
-    """The upstream servers for external names. With (), those get SERVFAIL."""
+    """The upstream servers for external names. If it is empty, queries for external names get SERVFAIL."""
     netns: Path | None = None
     """The namespace from which the task's own DNS servers are queried, so that they can be containers on its networks.
     Loopback servers and the host's servers are queried from the host's namespace."""
@@ -238,7 +243,7 @@ class Known(NamedTuple):
     """A cached answer."""
 
     zones: Sequence[Zone]
-    """The zones that the answer came from. It is invalid once they are replaced."""
+    """The DNS zones that the answer came from. The cached answer is invalid once they are replaced."""
     answers: Sequence[bytes]
     """The responses without their id, one for each rotation of the addresses."""
 
@@ -269,8 +274,9 @@ class DnsServer:
     """Serves the resolvers of all tasks on the running event loop."""
 
     def __init__(self, zones: Mapping[str, Zone], host_upstream: Callable[[], Sequence[str]]) -> None:
-        """`zones` maps network ids to zones; it is read for each query, and its owner updates it in place.
-        `host_upstream` returns the host's name servers, for tasks that specify none."""
+        """Create the DNS server. `zones` maps network ids to zones; it is read for each query, and its owner
+        updates it in place. `host_upstream` returns the host's name servers, for tasks that specify none.
+        """
         self._zones = zones
         self._host_upstream = host_upstream
         self._clients: dict[str, Client] = {}
@@ -278,7 +284,7 @@ class DnsServer:
         self._forwarding = 0
 
     def serve(self, client: Client) -> None:
-        """Start serving the client's sockets. The server takes ownership of them."""
+        """Start answering a task's DNS queries. The server takes ownership of the task's sockets."""
         self.drop(client.task_id)
         self._clients[client.task_id] = client
         loop = asyncio.get_running_loop()
@@ -294,7 +300,7 @@ class DnsServer:
         return self._clients.get(task_id)
 
     def drop(self, task_id: str) -> None:
-        """Stop answering the task and close its sockets."""
+        """Stop answering a task's DNS queries, and close its resolver sockets."""
         client = self._clients.pop(task_id, None)
         if client is None:
             return
@@ -451,13 +457,15 @@ def _worth_keeping(reply: bytes) -> bool:
 
 
 HOST = "host"
-"""In Client.upstream, stands for the host's current name servers."""
+"""A placeholder in `Client.upstream` that stands for the host's current name servers."""
 
 
 def upstream(own: Sequence[str], *, forwards: bool) -> tuple[str, ...]:
-    """Return the upstream servers for a task whose spec lists `own`. A task with only internal networks (`forwards` is
-    false) may still use servers on those networks, because they are queried from its namespace; loopback servers are
-    dropped."""
+    """Return the upstream DNS servers for a task whose spec lists the servers `own`.
+
+    A task with only internal networks (`forwards` is false) may still use servers on those networks, because
+    they are queried from its own namespace. Loopback servers are dropped for such a task.
+    """
     if forwards:
         return tuple(own) or (HOST,)
     return tuple(server for server in own if not _on_loopback(_endpoint(server)[0]))

@@ -73,7 +73,7 @@ _TASK_SYSCTLS = {
 }
 _RESOLVER_RULES = resolver_rules.resolver_rules(RESOLVER, dns.RESOLVER_PORT)
 _NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
-"""Applies only to links created later, so the loopback keeps ::1."""
+"""The sysctls that disable IPv6. They apply only to links created later, so the loopback keeps ::1."""
 
 
 class _Inside:
@@ -93,15 +93,20 @@ class _Inside:
 
 
 class Fabric:
-    """All links and rules of one agent. `prefix` distinguishes agents on the same machine."""
+    """Manages all of one agent's network interfaces and nftables rules in the kernel.
+
+    `prefix` distinguishes agents on the same machine.
+    """
 
     def __init__(self, directory: Path, *, node_id: str, addr: str, port: int, prefix: str) -> None:
         if not prefix.isalnum() or len(prefix) > _MAX_PREFIX:
-            raise Invalid(f"network prefix {prefix!r}: letters and digits only, at most {_MAX_PREFIX}")
+            raise Invalid(f"invalid network prefix {prefix!r}: use at most {_MAX_PREFIX} letters and digits")
         try:
             ipaddress.ip_address(addr)
         except ValueError:
-            raise Invalid(f"data path address {addr!r}: specify this node's IP address for VXLAN") from None
+            raise Invalid(
+                f"invalid data path address {addr!r}: specify this node's IP address for VXLAN"
+            ) from None
         self._directory = directory
         self._path = directory / "fabric"
         self._port = port
@@ -112,9 +117,11 @@ class Fabric:
         self._lock = threading.Lock()
         self._leftovers = Leftovers()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
-        """The kernel's listing of both tables, if it is known to match the last write."""
+        """The kernel's listing of the nftables tables of the overlay namespace and the host, if it is known
+        to match the last write.
+        """
         self._state: Known | None = None
-        """None until the first `change`."""
+        """The plans that were last applied to the kernel; None until the first `change`."""
         self._exact = False
         """Whether the kernel is known to match `_state`. It is false after a takeover or a partly failed change; the
         next change then reads the kernel's state first."""
@@ -157,8 +164,9 @@ class Fabric:
         self._state, self._exact = None, False
 
     def remove(self) -> None:
-        """Remove every link, rule and namespace of the fabric, and restore the host's forwarding setting. This also
-        cleans up after a previous agent, and does not need `open` first."""
+        """Remove the overlay namespace and all links and rules of this agent, and restore the host's
+        forwarding setting. This also cleans up after a previous agent, and does not need `open` first.
+        """
         if self._in is None:
             self.open()
         with self._lock:
@@ -189,12 +197,16 @@ class Fabric:
         return self._out
 
     def end(self, number: int) -> Here:
-        """Return this node's VXLAN endpoint, for a probe."""
+        """Return this node's VXLAN endpoint as participant `number` of a connectivity test (see
+        `network.probe`).
+        """
         return Here(number, self.node.addr, self._port, self.node.underlay_mtu)
 
     def refresh_mtu(self) -> bool:
-        """Read the MTU of the machine's link again and return whether it changed. If so, `node` has the new one, and
-        the next `change` needs plans that were made for it."""
+        """Read the MTU of the machine's network interface again, and return whether it changed.
+
+        If so, `self.node` has the new MTU, and the plans for the next `change` must be computed with it.
+        """
         with self._lock:
             before, self.node = self.node, self._host.refresh_mtu()
             if self.node == before:
@@ -203,8 +215,11 @@ class Fabric:
             return True
 
     def set_task_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> None:
-        """Set the MTU of both ends of running tasks' veths. `mtus` is by the name of the end in the fabric, and `tasks`
-        are the tasks' namespaces."""
+        """Set the MTU of both ends of running tasks' veth pairs.
+
+        `mtus` is keyed by the name of the end in the overlay namespace, and `tasks` are the tasks' network
+        namespaces.
+        """
         route = self._inside.route
         outdated = (link for link in route.links() if mtus.get(link.name, link.mtu) != link.mtu)
         wanted = {link.index: mtus[link.name] for link in outdated}
@@ -260,8 +275,11 @@ class Fabric:
             return failed
 
     def _connect(self, networks: Mapping[str, NetworkPlan]) -> tuple[bool, dict[str, str]]:
-        """Set up the tunnel to the nodes of all encrypted networks. Returns whether it had to be created, and the
-        networks that cannot reach their other nodes, with the reason."""
+        """Set up the WireGuard tunnel to the nodes of all encrypted networks.
+
+        Returns whether the tunnel had to be created, and the networks that cannot reach their other nodes,
+        each with the reason.
+        """
         encrypted = {key: plan for key, plan in networks.items() if plan.encrypted}
         if not encrypted:
             self.tunnel.remove()
@@ -326,8 +344,8 @@ class Fabric:
             (self.tunnel.route if plan.encrypted else self._host.route).run([message])
         except netlink.NetlinkError as exc:
             raise Conflict(
-                f"{exc}; another program or agent on this machine may use this id on UDP port {self._port}: "
-                "give one of them a different data path port"
+                f"{exc}; another program or agent on this machine may use this VXLAN id on UDP port "
+                f"{self._port}: give one of them a different data path port"
             ) from exc
         self._inside.route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
 
@@ -386,8 +404,9 @@ class Fabric:
         return fabric, self._host.listing()
 
     def _reconcile(self, wanted: Known, plugs: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
-        """Read the kernel's links, addresses and entries, and make them match `wanted`. Returns what was corrected, and
-        the networks that could not be created, with the reason."""
+        """Read the kernel's links, addresses, and neighbour and forwarding entries, and make them match
+        `wanted`. Returns what was corrected, and the networks that could not be created, with the reason.
+        """
         self._join()
         route = self._inside.route
         links = {link.index: link for link in route.links()}
@@ -430,8 +449,11 @@ class Fabric:
     def _reconcile_network(
         self, plan: NetworkPlan, links: Mapping[int, netlink.Link], actual: Actual
     ) -> Sequence[str]:
-        """Reconcile one network. The VXLAN device is recreated if its MAC shows another endpoint, or its name another
-        encryption setting."""
+        """Make one network's kernel state match its plan.
+
+        The VXLAN device is recreated if its MAC shows that the node's address has changed, or its name shows
+        that encryption was switched.
+        """
         route = self._inside.route
         vxlan = links.get(plan.vxlan_index) if plan.vxlan else None
         same = vxlan is not None and (vxlan.mac, vxlan.name) == (plan.mac, plan.vxlan)
@@ -466,7 +488,7 @@ class Fabric:
         return bool(self._leftovers)
 
     def flush(self) -> None:
-        """Delete the tracked connections that earlier changes made stale."""
+        """Delete the conntrack entries that earlier network changes made stale."""
         with self._lock:
             if self._in is not None and self._out is not None:
                 self._leftovers.forget(self._in.memory, self._out.memory)
@@ -489,7 +511,7 @@ class Fabric:
             rules.transaction(_RESOLVER_RULES)
         with contextlib.closing(netlink.Socket()) as inner:
             self._plug(task_id, plan)
-            # Last, because addresses mean that the namespace is complete.
+            # Assign the addresses last, because their presence marks the namespace as complete.
             inner.run(task_messages(replace(plan, interfaces=_with_actual_indexes(plan.interfaces))))
         return dns.open_sockets()
 
@@ -512,7 +534,7 @@ class Fabric:
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
                 self._inside.route.run(link_messages.link_delete(name=name) for name in names)
                 self._inside.route.run(pairs)
-            # After the veths, whose indexes are fixed and must still be free.
+            # Create macvlan and ipvlan links after the veths, whose indexes are fixed and must still be free.
             self._host.join_lans(plan.interfaces, descriptor)
 
     def reconnect(
@@ -523,8 +545,9 @@ class Fabric:
         new: Mapping[int, Interface],
         links: Sequence[Interface],
     ) -> None:
-        """Remove the interfaces at the positions `gone` from a running task, and add the `new` ones. `links` are all
-        its interfaces afterwards, and determine its default routes."""
+        """Change the networks of a running task: remove its interfaces at the positions `gone`, and add the
+        `new` ones. `links` are all its interfaces afterwards, and determine its default routes.
+        """
         old = [
             veth_name(task_id, position) for position in (*gone, *new)
         ]  # a failed attempt may have left new ones

@@ -29,7 +29,9 @@ def whole_ruleset(state: Known) -> Ruleset:
 
 
 def bare(plan: NetworkPlan) -> NetworkPlan:
-    """Return the plan with only its links, without addresses or entries."""
+    """Return a network's plan with only its bridge and VXLAN device, without addresses or neighbour and
+    forwarding entries.
+    """
     nothing = frozenset[tuple[str, str]]()
     return replace(
         plan,
@@ -42,8 +44,10 @@ def bare(plan: NetworkPlan) -> NetworkPlan:
 
 
 def rule_changes(old: Known, new: Known) -> str:
-    """Return the nftables commands from `old` to `new`. Networks are compared one by one, because they share no chains
-    or elements."""
+    """Return the nftables commands that turn the rules of `old` into those of `new`.
+
+    Networks are compared one by one, because they share no chains or elements.
+    """
     parts: list[str] = []
     for before, after in changed_networks(old, new):
         parts.append(nft.change(FAMILY_TABLE, before.rules, after.rules))
@@ -56,14 +60,16 @@ def rule_changes(old: Known, new: Known) -> str:
 
 
 def any_lost(state: Known) -> bool:
-    """Return whether any network has a task on a lost node."""
+    """Return whether any network has a task on a node that is down."""
     return any(
         rules.elements.get("lost") for plan in state.networks.values() for rules in (plan.rules, plan.rules6)
     )
 
 
 def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]:
-    """Return the messages that turn a network's entries from `old` into `new`, additions first."""
+    """Return the netlink messages that change a network's addresses, neighbours and forwarding entries from
+    `old` to `new`, additions first.
+    """
     index = new.index
     messages = [route_messages.address(index, cidr) for cidr in _by_prefix(new.addresses - old.addresses)]
     if old.mtu != new.mtu:

@@ -20,8 +20,9 @@ class Actual:
     mtus: Mapping[int, int]
 
     def plan(self, wanted: NetworkPlan) -> NetworkPlan:
-        """Return `wanted` with only the entries that actually exist. Routes are not read, so they are always set
-        again."""
+        """Return the network plan `wanted`, reduced to the addresses and entries that actually exist in the
+        kernel. Routes are not read, so they are always set again.
+        """
         present = {mark for mark, table in self.marks if mark == table}
         entries = {(ip, mac) for index, ip, mac in self.neighbours if index == wanted.index}
         peers = frozenset(
@@ -40,7 +41,9 @@ class Actual:
 
 
 def _assigned(cidr: str) -> bool:
-    """Return false for the link-local address that IPv6 assigns automatically."""
+    """Return whether pyswarm assigned the address, which is false for the link-local address that IPv6
+    assigns automatically.
+    """
     return not cidr.startswith("fe80:")
 
 

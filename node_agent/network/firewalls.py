@@ -17,8 +17,9 @@ _CHAINS = (
     ("ip6 filter", "FORWARD", "policy drop"),
     ("inet firewalld", "filter_FORWARD", "reject"),
 )
-"""The chains that may block forwarded packets, each with the text that shows that it does: those of iptables (as Docker
-and ufw set them up) and firewalld."""
+"""The nftables chains of iptables (as Docker and ufw set them up) and firewalld that may block forwarded
+packets. Each comes with the text that its listing contains if it does block them.
+"""
 _FIREWALLD = "inet firewalld"
 _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
@@ -39,11 +40,13 @@ def let_through(rules: nft.Nft, link: str) -> None:
         except nft.NftError as exc:
             if table == _FIREWALLD and (_in_zone(rules, link) or _firewall_cmd(f"--add-interface={link}")):
                 continue
-            _log.warning("published ports and outbound connections may be blocked by %s: %s", table, exc)
+            _log.warning(
+                "published ports and outbound connections may be blocked by the firewall %s: %s", table, exc
+            )
 
 
 def leave(rules: nft.Nft, link: str) -> None:
-    """Undo `let_through`."""
+    """Remove the rules that `let_through` added to other firewalls for the link."""
     for table, chain, _ in _CHAINS:
         for handle in rules.handles(table, chain, f'"{link}" accept'):
             rules.run(f"delete rule {table} {chain} handle {handle}")

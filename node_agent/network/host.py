@@ -23,9 +23,12 @@ tasks that all talk to each other. These values are Docker Swarm's."""
 
 
 def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
-    """Load br_netfilter, the only needed module that is not loaded automatically. If that fails, the fabric's next
-    sysctl write reports it. Loading it turns on filtering for the host's own bridges, where a host firewall would cut
-    off virtual machines, so that is turned off again."""
+    """Load the kernel module br_netfilter, the only needed module that is not loaded automatically.
+
+    If loading fails, the next sysctl write in the overlay namespace reports it. The module turns on filtering
+    for the host's own bridges, where a host firewall would cut off virtual machines, so that filtering is
+    turned off again.
+    """
     if bridge.exists():
         return
     with contextlib.suppress(OSError, subprocess.SubprocessError):
@@ -70,7 +73,7 @@ class Forwarding:
     exposing anything else."""
 
     def __init__(self, directory: Path, *, v6: bool = False, sysctls: Path = SYSCTLS) -> None:
-        """`directory` stores the previous settings."""
+        """Create the switch. `directory` stores the host's previous forwarding settings."""
         self._v6 = v6
         self._before = directory / ("ip6_forward" if v6 else "ip_forward")
         self._closed = directory / ("not_forwarded6" if v6 else "not_forwarded")
@@ -80,11 +83,11 @@ class Forwarding:
 
     @property
     def on(self) -> bool:
-        """Whether we have enabled forwarding, or found it enabled when we needed it."""
+        """Whether this agent has enabled IP forwarding, or found it already enabled when it needed it."""
         return self._before.exists()
 
     def turn_on(self, links: Iterable[Link]) -> None:
-        """Enable forwarding. `links` are the host's links, without ours."""
+        """Enable IP forwarding. `links` are the host's network interfaces, without pyswarm's own."""
         if self._v6 and not self._conf.exists():  # IPv6 is disabled on this machine
             return
         if not self._before.exists():
@@ -107,23 +110,28 @@ class Forwarding:
 
     @property
     def closed(self) -> Sequence[str]:
-        """The pairs of links, in nftables syntax, between which forwarding stays blocked: all that existed when we
-        enabled it. Links added later (by other container engines, virtual machines or VPNs) need forwarding, so they
-        are not blocked."""
+        """The pairs of host interfaces, in nftables syntax, between which forwarding stays blocked: all that
+        existed when pyswarm enabled forwarding. Interfaces added later (by other container engines, virtual
+        machines or VPNs) need forwarding, so they are not blocked.
+        """
         with contextlib.suppress(FileNotFoundError):
             return self._closed.read_text().splitlines()
         return ()
 
     def needed_by_newer(self, links: Iterable[Link]) -> bool:
-        """Return whether the machine has got a bridge or a VPN link since forwarding was turned on. Its owner, Docker
-        for example, found forwarding on and relies on it."""
+        """Return whether a bridge or VPN interface was added to the machine after pyswarm enabled forwarding.
+
+        Its owner, such as Docker, found forwarding enabled and relies on it.
+        """
         earlier = {name for pair in self.closed for name in pair.split('"')[1::2]}
         return bool(earlier) and any(
             link.kind in _ROUTED_KINDS and link.name not in earlier for link in links
         )
 
     def restore(self, *, others: bool) -> None:
-        """Restore the previous setting, unless `others` (other agents on this machine) still need forwarding."""
+        """Restore the host's previous forwarding setting, unless other agents on this machine (`others`)
+        still need forwarding.
+        """
         with contextlib.suppress(FileNotFoundError):
             before = self._before.read_text()
             if not others:

@@ -16,8 +16,9 @@ _NFTABLES_GROUP = 1 << 6
 _LINK_GROUPS = 0x1 | 0x10 | 0x100
 """RTMGRP_LINK, RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR of linux/rtnetlink.h."""
 _LAST_RULE_MESSAGE, _NEW_GENERATION = 8, 15
-"""Of `enum nf_tables_msg_types`. The types up to NFT_MSG_DELRULE concern tables, chains and rules; NFT_MSG_NEWGEN ends
-each transaction."""
+"""Values of `enum nf_tables_msg_types`. The types up to NFT_MSG_DELRULE concern tables, chains and rules;
+NFT_MSG_NEWGEN ends each transaction.
+"""
 _GENERATION_THREAD = 2
 """NFTA_GEN_PROC_PID: the thread that committed the transaction."""
 _NFGENMSG_SIZE = 4
@@ -56,8 +57,10 @@ async def watch_links(events: socket.socket, changed: Callable[[], None]) -> Non
 
 
 def _is_own(generation: bytes) -> bool:
-    """Return whether this process committed the transaction. In a PID namespace the ids do not match, which only
-    costs one needless check of the rules."""
+    """Return whether this process committed an nftables transaction.
+
+    In a PID namespace the process ids do not match, which only causes one needless check of the rules.
+    """
     thread = dict(netlink.attrs(generation, _NFGENMSG_SIZE)).get(_GENERATION_THREAD)
     return thread is not None and Path(f"/proc/self/task/{struct.unpack('!I', thread)[0]}").exists()
 

@@ -27,11 +27,14 @@ _LINK_LOCAL = ("fe80:", "169.254.")
 
 
 class HostSide:
-    """Manages the host's side. Must be created by a thread in the host's namespace. Closing it keeps the kernel's
-    state."""
+    """Manages the interface, nftables rules and forwarding settings that the agent needs in the host's
+    network namespace.
+
+    It must be created by a thread in that namespace. Closing it leaves the kernel's state in place.
+    """
 
     def __init__(self, directory: Path, prefix: str) -> None:
-        """`directory` stores the host's previous settings."""
+        """Create the host's side. `directory` stores the host's previous forwarding settings."""
         self._prefix = prefix
         self._link = f"{prefix}-{TRANSIT}"
         self._table = f"pyswarm_{prefix}"
@@ -48,7 +51,10 @@ class HostSide:
         self.memory.close()
 
     def remove(self) -> None:
-        """Remove the link and the rules, and restore the forwarding setting unless others need it by now."""
+        """Remove the host's link to the overlay namespace and its nftables rules.
+
+        The forwarding setting is restored, unless other programs now rely on it.
+        """
         self.route.run([link_messages.link_delete(name=self._link)])
         self._nft.delete([f"ip {self._table}", f"ip6 {self._table}"])
         firewalls.leave(self._nft, self._link)
@@ -59,9 +65,12 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the machine
 
     def look(self, node: Node) -> Node:
-        """Return the node with its underlay MTU and transit addresses. The MTU is that of the link with its VXLAN
-        endpoint (1500 if there is none, or it is the loopback). An existing transit keeps its addresses; otherwise free
-        ones are chosen."""
+        """Return `node` with its MTU and the addresses of the veth pair between the host and the overlay
+        namespace filled in.
+
+        The MTU is that of the interface with the node's VXLAN address (1500 if there is none, or it is the
+        loopback). An existing veth pair keeps its addresses; otherwise free ones are chosen.
+        """
         links = {link.index: link for link in self.route.links()}
         own, taken = "", list[str]()
         for index, cidr in self.route.addresses():
@@ -78,7 +87,10 @@ class HostSide:
         return self._node
 
     def refresh_mtu(self) -> Node:
-        """Return the node with the current MTU of its link. It keeps the last one while no link has its address."""
+        """Return the node's network settings with the current MTU of its interface.
+
+        The previous MTU is kept while no interface has the node's address.
+        """
         mtu = self._underlay_mtu(self._node.addr) or self._node.underlay_mtu
         self._node = replace(self._node, underlay_mtu=mtu)
         return self._node
@@ -97,9 +109,12 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the transit
 
     def join(self, fabric: Path, inner: netlink.Socket, descriptor: int) -> None:
-        """Create the transit link between the host and the fabric, with its addresses, routes and rules. Idempotent.
-        `inner` is a netlink socket in the fabric's namespace; `fabric` and `descriptor` are that namespace's path and
-        descriptor."""
+        """Create the veth pair between the host and the overlay namespace, with its addresses, routes and
+        rules. Idempotent.
+
+        `inner` is a netlink socket in the overlay namespace; `fabric` and `descriptor` are that namespace's
+        path and descriptor.
+        """
         outside = {link.name: link for link in self.route.links()}
         if (self._link in outside) != (TRANSIT in {link.name for link in inner.links()}):
             self.route.run([link_messages.link_delete(name=self._link)])
@@ -185,7 +200,7 @@ class HostSide:
         (self._forwarding6 if v6 else self._forwarding).turn_on(links)
 
     def write(self, ports: PortPlan) -> None:
-        """Rewrite the host's tables, each in one transaction."""
+        """Rewrite the host's nftables tables, each in one transaction."""
         closed = self._forwarding.closed
         base = nft.host_base(self._table, self._link, self._node.host_address, closed)
         self._nft.run(nft.replace(f"ip {self._table}", base, ports.host))
@@ -203,5 +218,5 @@ class HostSide:
             self._nft.run(nft.change(f"ip6 {self._table}", old.host6, new.host6))
 
     def listing(self) -> Sequence[str]:
-        """Return the kernel's listing of the host's tables."""
+        """Return the kernel's listing of the host's nftables tables."""
         return [line for family in ("ip", "ip6") for line in self._nft.listing(f"{family} {self._table}")]

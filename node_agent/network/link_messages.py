@@ -117,7 +117,7 @@ def veth(
 
 
 NEW_LAN_LINK = "pyswarm-new-lan"
-"""The name of a macvlan or ipvlan link until it is renamed in its namespace."""
+"""The temporary name of a new macvlan or ipvlan link, until it is renamed in the task's namespace."""
 
 
 def lan_link(*, kind: str, mode: int, parent: int, netns: int, mac: str = "") -> Message:

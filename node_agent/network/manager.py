@@ -58,7 +58,9 @@ class _PortInputs:
     managers: ManagerPorts
     proxied: Mapping[Endpoint, int]
     reachable: Collection[str]
-    """The addresses in `proxied` whose tasks are neither gone nor on a lost node."""
+    """The addresses in `proxied` (the HTTP proxy's backends) whose tasks still exist and are not on a node
+    that is down.
+    """
 
 
 class NetworkManager:
@@ -78,8 +80,11 @@ class NetworkManager:
         resolv_conf: Path = Path("/etc/resolv.conf"),
         repair_interval: float = 60.0,
     ) -> None:
-        """`repair_interval` is the seconds between checks for drift. Changes to the machine's firewall and links are
-        followed as they happen. 0 turns both off."""
+        """Create the network manager.
+
+        `repair_interval` is the number of seconds between checks of the kernel's state for drift. Changes to
+        the machine's firewall and interfaces are handled as they happen. An interval of 0 turns both off.
+        """
         self._paths = paths
         self._directory = paths.run / "network"
         self._attached = AttachedTasks(self._directory / "records")
@@ -111,7 +116,9 @@ class NetworkManager:
         self.wireguard_key = ""
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
         self._assigned: frozenset[str] = frozenset()
-        """The networks of the last `apply`. Others are kept only while a task is still attached."""
+        """The networks of the last `apply`. Other networks are kept only while a task is still attached to
+        them.
+        """
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments in progress in a thread. They continue even if their caller is cancelled."""
         self._adopted = False
@@ -234,7 +241,10 @@ class NetworkManager:
             self._take_table(network_id, table)
 
     def _take_table(self, network_id: str, table: NetworkTable) -> None:
-        """Plan one network. A failure affects only that network's tasks, and `attach` reports it to them."""
+        """Compute the plan for one network from its table.
+
+        A failure affects only that network's tasks, and `attach` reports it to them.
+        """
         try:
             gone = overlay.gone_addresses(self._tables.get(network_id), table, self._gone.get(network_id, ()))
             self._plans[network_id] = overlay.plan_network(table, self._fabric.node, self._ingress, gone)
@@ -325,8 +335,11 @@ class NetworkManager:
         return keep_from(ports, inputs.managers)
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
-        """Let the host reach exactly these task endpoints on the ingress network. Returns where to connect for
-        each, which stays the same for as long as it is wanted."""
+        """Let this node's HTTP proxy reach exactly these task endpoints on the ingress network.
+
+        Returns for each endpoint the local address to connect to, which stays the same for as long as the
+        endpoint is requested.
+        """
         async with self._changing:
             if endpoints or self._proxy_ports.ports:
                 self._proxy_ports.keep(endpoints)
@@ -338,7 +351,7 @@ class NetworkManager:
         """Block containers from these manager ports, replacing the ports of any earlier call."""
         async with self._changing:
             self._managers = managers
-            if self._adopted:  # otherwise the first tables apply it
+            if self._adopted:  # otherwise the rule is applied together with the first network tables
                 await self._change()
 
     async def _change(self) -> None:
@@ -388,7 +401,7 @@ class NetworkManager:
         }
 
     async def _flush(self) -> None:
-        """Remove stale connections now, and those of further changes at most every 100 ms."""
+        """Delete stale conntrack entries now, and after further changes at most every 100 ms."""
         while self._fabric.has_stale:
             try:
                 await asyncio.to_thread(self._fabric.flush)
@@ -397,8 +410,11 @@ class NetworkManager:
             await asyncio.sleep(_FLUSH_PAUSE)
 
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
-        """Resume DNS for the tasks that already have a namespace, and remove orphaned namespaces. If the exiting
-        previous agent still holds a resolver's address, this is retried with the next tables."""
+        """Resume DNS for the tasks that a previous agent attached, and remove orphaned namespaces.
+
+        If the previous agent is still exiting and holds a resolver's address, this is retried when the next
+        network tables arrive.
+        """
         complete = True
         for task_id in await self.known():
             if self._dns.client(task_id) is not None or task_id in self._attaching:
@@ -411,7 +427,7 @@ class NetworkManager:
             try:
                 sockets = await asyncio.to_thread(self._fabric.adopt, self._paths.netns(task_id))
             except OSError as exc:
-                _log.warning("task %s: cannot serve DNS to it yet: %s", task_id, exc)
+                _log.warning("task %s: cannot start its DNS resolver yet: %s", task_id, exc)
                 complete = False
                 continue
             self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._tables))
@@ -449,7 +465,9 @@ class NetworkManager:
                 _log.warning("could not check the network configuration for drift: %s", exc)
 
     async def _follow_mtu(self) -> None:
-        """Give networks and running tasks the MTU that fits the machine's link whenever that changes."""
+        """Adjust the MTU of the networks and running tasks whenever the MTU of the machine's interface
+        changes.
+        """
         outdated = False
         while True:
             await self._links_changed.wait()
@@ -462,17 +480,19 @@ class NetworkManager:
                         await self._apply_mtu()
                         outdated = False
             except (PyswarmError, OSError) as exc:
-                _log.warning("could not adapt the networks to the link's MTU, will retry: %s", exc)
+                _log.warning(
+                    "could not adapt the networks to the MTU of the node's interface, will retry: %s", exc
+                )
                 self._links_changed.set()
                 await asyncio.sleep(self._repair_interval)
 
     async def _apply_mtu(self) -> None:
         """Plan all networks again for the current MTU. The caller holds `_changing`."""
-        _log.info("the MTU of this node's link is now %d", self._fabric.node.underlay_mtu)
+        _log.info("the MTU of this node's network interface is now %d", self._fabric.node.underlay_mtu)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         for network_id, table in list(self._tables.items()):
             self._take_table(network_id, table)
-        if self._adopted:  # otherwise the first tables apply the plans
+        if self._adopted:  # otherwise the plans are applied together with the first network tables
             await self._change()
             await self._set_task_mtus()
 
@@ -559,7 +579,9 @@ class NetworkManager:
         return record.places if record and record.places else tuple(each.network_id for each in task.networks)
 
     async def reconnect(self, task: Task) -> None:
-        """See NetworkPort."""
+        """Connect a running task to the networks that it now lists, without touching its unchanged
+        interfaces.
+        """
         client = self._dns.client(task.id)
         if client is None:
             return
@@ -649,6 +671,6 @@ def _links(task: Task) -> Mapping[str, str]:
 
 
 def _close_unused(job: asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]) -> None:
-    """Close the sockets of an attachment whose caller was cancelled."""
+    """Close the resolver sockets of a task whose network setup finished after its caller was cancelled."""
     if not job.cancelled() and job.exception() is None:
         job.result()[0].close()

@@ -17,7 +17,7 @@ from typing import TypeVar
 from pyswarm.errors import Fatal
 
 CURRENT = Path("/proc/thread-self/ns/net")
-"""The namespace that the calling thread is in."""
+"""The path of the network namespace that the calling thread is in."""
 _CLONE_NEWNET = 0x40000000
 _MS_BIND = 0x1000
 _MNT_DETACH = 2
@@ -86,7 +86,7 @@ def opened(path: Path) -> Generator[int]:
 
 
 def inside(path: Path, work: Callable[[], T]) -> T:
-    """Run `work` in the namespace at `path`."""
+    """Run `work` inside the network namespace at `path`, and return its result."""
 
     def enter() -> None:
         with opened(path) as descriptor:

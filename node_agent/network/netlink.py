@@ -77,7 +77,9 @@ class Message(NamedTuple):
     what: str = ""
     """Describes the request in error messages, such as `add veth`."""
     tolerate: tuple[int, ...] = ()
-    """Errnos that mean the desired state already exists."""
+    """The errno values that are not treated as errors, because they mean that the desired state already
+    exists.
+    """
 
 
 def attr(kind: int, payload: bytes) -> bytes:
@@ -142,8 +144,11 @@ class Socket:
         self._socket.close()
 
     def run(self, messages: Iterable[Message]) -> None:
-        """Send all messages in order. The kernel continues after an error; the first error that its message does not
-        tolerate is raised at the end."""
+        """Send the netlink messages in order.
+
+        The kernel continues after an error; at the end, the first error that is not in its message's
+        `tolerate` list is raised.
+        """
         todo = list(messages)
         failure: NetlinkError | None = None
         with self._lock:

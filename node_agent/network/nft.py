@@ -20,7 +20,7 @@ from pyswarm.errors import MissingProgram, PyswarmError
 
 
 class NftError(PyswarmError):
-    """nftables rejected a command. The message is its own."""
+    """nftables rejected a command. The message is nftables' own error text."""
 
 
 FABRIC_TABLE = "pyswarm"
@@ -28,19 +28,23 @@ _PROMPTS = f"""  chain prompts {{
     type filter hook output priority -300; policy accept;
     meta mark {MARK:#x} notrack
   }}"""
-"""Exempts the packets of `resets` from connection tracking."""
+"""The nftables chain that exempts the packets sent by `node_agent.network.resets` from connection tracking.
+"""
 
 
 def fabric_base(node: Node) -> str:
-    """Return the static part of the fabric's table. We own the whole table, so it is always written in full.
+    """Return the static part of the overlay namespace's nftables table. pyswarm owns the whole table, so it
+    is always written in full.
 
-    Invariants: nothing is forwarded between bridges, or between tasks on the ingress network. Only non-internal
-    networks, and tasks whose only network is ingress, may send out through the transit. Only connections to a published
-    port may come in through it. An external client whose address is in its target's subnet is masqueraded as the
-    bridge, because it could not be answered otherwise.
+    Invariants: nothing is forwarded between bridges, or between tasks on the ingress network. Only
+    non-internal networks, and tasks whose only network is ingress, may send out through the transit (the veth
+    pair to the host). Only connections to a published port may come in through it. An external client whose
+    address is in its target's subnet is masqueraded as the bridge, because it could not be answered
+    otherwise.
 
-    A network's gateway address leads to the host, as with Docker's bridges. The rules that most packets match come
-    first, because every earlier rule lowers the request rate of a keep-alive connection."""
+    A network's gateway address leads to the host, as with Docker's bridges. The rules that most packets match
+    come first, because every earlier rule lowers the request rate of a keep-alive connection.
+    """
     from_proxy = f"oifname @ingress ct original ip daddr {node.proxy_address}"
     return f"""
 table ip {FABRIC_TABLE} {{
@@ -104,8 +108,11 @@ table ip {FABRIC_TABLE} {{
 
 
 def fabric6_base() -> str:
-    """Return the static part of the fabric's IPv6 table. The ingress network has no IPv6, so external connections reach
-    only local tasks. ICMPv6 redirects are dropped, because there is no shorter route."""
+    """Return the static part of the overlay namespace's IPv6 nftables table.
+
+    The ingress network has no IPv6, so external connections reach only local tasks. ICMPv6 redirects are
+    dropped, because there is no shorter route.
+    """
     return f"""
 table ip6 {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv6_addr : verdict; }}
@@ -149,8 +156,10 @@ table ip6 {FABRIC_TABLE} {{
 
 
 def refusing(family_table: str, was: bool, now: bool) -> str:
-    """Return the commands that add or remove the chain that rejects connections to tasks on lost nodes. It exists only
-    while there are such tasks, because its per-packet lookup costs 2 to 4% of a connection's throughput."""
+    """Return the nftables commands that add or remove the chain that rejects connections to tasks on nodes
+    that are down. The chain exists only while there are such tasks, because its per-packet lookup costs 2 to
+    4% of a connection's throughput.
+    """
     if was == now:
         return ""
     chain, family = f"{family_table} refuse", family_table.split()[0]
@@ -163,11 +172,13 @@ def refusing(family_table: str, was: bool, now: bool) -> str:
 
 
 def host_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
-    """Return the static part of the host's table. `transit` is the host's end of the transit.
+    """Return the static part of the host's nftables table. `transit` is the host's end of the veth pair to
+    the overlay namespace.
 
-    Connections from the host itself are masqueraded as the transit's address (127.0.0.1 could not be answered); all
-    others keep their source address. Outbound traffic from the fabric is masqueraded as the host. Nothing is forwarded
-    between the `closed` pairs of links."""
+    Connections from the host itself are masqueraded as that interface's address (127.0.0.1 could not be
+    answered); all others keep their source address. Outbound traffic from the overlay namespace is
+    masqueraded as the host. Nothing is forwarded between the `closed` pairs of interfaces.
+    """
     return f"""
 table ip {table} {{
   map bound {{ type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }}
@@ -231,7 +242,9 @@ table ip6 {table} {{
 
 
 def _between(transit: str) -> str:
-    """Return the host's forward chain, which keeps the host's own networks as isolated from each other as they were."""
+    """Return the host's nftables forward chain, which keeps the host's own networks isolated from each other
+    although pyswarm has enabled forwarding.
+    """
     return f"""  chain between {{
     type filter hook forward priority 0; policy accept;
     oifname "{transit}" ct status dnat accept
@@ -291,7 +304,10 @@ class Nft:
         self._lock = threading.Lock()
         context = self._library.nft_ctx_new(0)
         if not context:
-            raise NftError("libnftables could not open its netlink socket: is nf_tables in this kernel?")
+            raise NftError(
+                "libnftables could not open its netlink socket: check that this kernel has the nf_tables "
+                "module"
+            )
         self._context: int | None = context
         self._library.nft_ctx_buffer_output(context)
         self._library.nft_ctx_buffer_error(context)
@@ -359,7 +375,7 @@ class Nft:
 
 _STATELESS = 1 << 2
 _HANDLE = 1 << 3
-"""NFT_CTX_OUTPUT_STATELESS and _HANDLE of nftables/libnftables.h."""
+"""The output flags NFT_CTX_OUTPUT_STATELESS and NFT_CTX_OUTPUT_HANDLE of nftables/libnftables.h."""
 
 
 def _load() -> ctypes.CDLL:

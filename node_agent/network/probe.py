@@ -24,13 +24,14 @@ _HEADERS = 28
 _PORT = 4789
 _ASK, _ANSWER = 0, 1
 _HEAD = struct.Struct("!BBHd")
-"""Request or reply, whether the packet is large, the sender's number, and the time of the request on the requester's
-clock."""
+"""The header of a probe packet: request or reply, whether the packet is large, the sender's number, and the
+time of the request on the requester's clock.
+"""
 _INTERVAL = 0.2
 """Seconds between requests."""
 _IP_MTU_DISCOVER, _IP_PMTUDISC_DO = 10, 2
 _COMMON_MTUS = (9000, 1500, 1492, 1480, 1460, 1450, 1420, 1400, 1380, 1350, 1300, 1280, 1200, 1000)
-"""Tried on a path that loses large packets."""
+"""The MTUs that are tried on a path that loses large packets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,12 +39,12 @@ class Peer:
     number: int
     """The node's number among the participants, starting at 1."""
     address: str
-    """Its VXLAN endpoint."""
+    """The node's IP address for VXLAN traffic."""
 
 
 @dataclass(frozen=True, slots=True)
 class Here:
-    """This node's endpoint."""
+    """This node's VXLAN endpoint in a connectivity test."""
 
     number: int
     address: str
@@ -158,7 +159,7 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
 
 
 def _sizes_to_try(link_mtu: int, answers: Answers) -> Sequence[int]:
-    """Return the sizes of the next round's outer packets; 0 stands for the smallest."""
+    """Return the outer packet sizes to try in the next round of the test; 0 stands for the smallest packet."""
     narrow = answers.delay >= 0 and not answers.large
     return (0, link_mtu, *(mtu for mtu in _COMMON_MTUS if narrow and answers.mtu < mtu < link_mtu))
 

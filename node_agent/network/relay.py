@@ -23,17 +23,17 @@ from pyswarm.host.limits import is_scarce
 _log = logging.getLogger(__name__)
 
 MANY, WITHIN = 50, 2.0
-"""At this many connections within this many seconds, a helper process takes over."""
+"""When this many connections arrive within this many seconds, a helper process takes over proxying them."""
 _BACKLOG = 1024
 _AT_A_TIME = 100
-"""How many ports are opened or closed before other work gets a turn."""
+"""How many ports are opened or closed before yielding to the event loop."""
 _HELPER_TIMEOUT = 1.0
 """Seconds allowed for sending a port to the helper process."""
 _NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
 _UDP_IDLE = 60.0
 """Seconds after which an idle UDP client is dropped."""
 _UDP_CLIENTS = 4096
-"""The most clients per port. The one that has been idle longest is evicted."""
+"""The maximum number of UDP clients per port. The one that has been idle longest is evicted."""
 
 Port = tuple[str, int]
 """Protocol (`tcp` or `udp`) and number."""
@@ -96,7 +96,7 @@ class Relay:
             )
             self._datagrams[number] = (await endpoint)[0]
             return
-        assert self._carrier is not None, "it is made first"
+        assert self._carrier is not None, "the TCP proxy is created first"
         listening = _affordable(
             socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
         )
@@ -111,7 +111,7 @@ class Relay:
         if protocol == "udp":
             self._datagrams.pop(number).close()
             return
-        assert self._carrier is not None, "it has the port"
+        assert self._carrier is not None, "the port has a listener"
         self._send_to_helper(number, None)
         del self._listeners[number]
         self._carrier.drop(number)
@@ -145,7 +145,7 @@ class Relay:
 
     async def _run_helper(self) -> None:
         """Run the helper process, which accepts new connections until it exits after being idle."""
-        assert self._carrier is not None, "it had the clients until now"
+        assert self._carrier is not None, "the agent's TCP proxy exists"
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with ours, theirs:
             try:
@@ -174,7 +174,7 @@ class Relay:
 
     async def _hand_over(self, helper: socket.socket) -> None:
         """Send the listening sockets to the helper process once it is ready."""
-        assert self._carrier is not None, "it had the clients until now"
+        assert self._carrier is not None, "the agent's TCP proxy exists"
         helper.setblocking(False)
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:
             return
@@ -186,10 +186,14 @@ class Relay:
 
 
 def _affordable(listener: socket.socket) -> socket.socket:
-    """Return the socket, or close it and raise OSError if descriptors are running short."""
+    """Return the listening socket, or close it and raise OSError if the agent is running short of file
+    descriptors.
+    """
     if is_scarce(listener.fileno()):
         listener.close()
-        raise OSError(errno.EMFILE, "the agent's limit of open files is too low for this and further ports")
+        raise OSError(
+            errno.EMFILE, ("the agent's limit of open files is too low to listen on this and further ports")
+        )
     return listener
 
 

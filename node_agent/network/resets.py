@@ -14,15 +14,19 @@ import struct
 from node_agent.network.netlink import family_of
 
 MARK = 0x707377
-"""The firewall mark that exempts these packets from connection tracking, which would see a new connection in the
-opposite direction. Read as an address it is in 0.0.0.0/8, so it cannot collide with a node's mark."""
+"""The firewall mark that exempts the reset packets from connection tracking, which would otherwise see a new
+connection in the opposite direction. Other marks are nodes' IPv4 addresses; this one is in 0.0.0.0/8, so it
+cannot collide with them.
+"""
 _SO_MARK = 36
 _SYN = 0x02
 _TTL = 64
 
 
 class Prompter:
-    """Sends the SYN packets through raw sockets in the namespace in which this object was created."""
+    """Sends the SYN packets that trigger connection resets, through raw sockets in the namespace in which
+    this object was created.
+    """
 
     def __init__(self) -> None:
         self._sockets: dict[int, socket.socket] = {}

@@ -19,7 +19,9 @@ from pyswarm.concurrency import Background
 from pyswarm.host.limits import raise_file_limit
 
 IDLE = 60.0
-"""Seconds without a connection after which the process exits and the agent accepts connections again."""
+"""Seconds without a connection after which the helper process exits, and the agent accepts connections itself
+again.
+"""
 SERVING = b"serving"
 """The message that the process sends once it is ready."""
 _NO_MORE = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
@@ -38,7 +40,7 @@ class Carrier:
     """Accepts connections on listening sockets, by port, and proxies them."""
 
     def __init__(self, taken: Callable[[], None] = lambda: None) -> None:
-        """`taken` is called for each accepted connection."""
+        """Create the proxy. `taken` is called for each accepted connection."""
         self._taken = taken
         self._listeners: dict[int, tuple[socket.socket, Target]] = {}
         self._paused = False
@@ -50,7 +52,10 @@ class Carrier:
         return bool(self._talks)
 
     def add(self, port: int, listening: socket.socket, target: Target) -> None:
-        """Start accepting connections on a socket. The carrier takes ownership of it."""
+        """Start accepting connections on a listening socket and proxying them to `target`.
+
+        The proxy takes ownership of the socket.
+        """
         self.drop(port)
         self._listeners[port] = listening, target
         self._resume(port)
@@ -180,7 +185,7 @@ async def _carry(client: socket.socket, target: Target) -> None:
     try:
         await loop.connect_accepted_socket(lambda: here, client)
         await loop.create_connection(lambda: there, sock=server)
-        assert here.transport is not None and there.transport is not None, "both are connected"
+        assert here.transport is not None and there.transport is not None, "both sides are connected"
         here.join(there.transport)
         there.join(here.transport)
         await talk.over

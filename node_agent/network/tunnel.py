@@ -29,8 +29,9 @@ from pyswarm.errors import Conflict, MissingProgram, Unavailable
 from pyswarm.host.nodeconfig import write_private
 
 KEEPALIVE = 25
-"""Seconds. Setting it also triggers an immediate handshake, so whichever node learns of the other last opens the
-connection. It keeps the connection open through firewalls too."""
+"""The WireGuard keepalive interval in seconds. Setting it also triggers an immediate handshake, so whichever
+node learns of the other last opens the connection. It also keeps the connection open through firewalls.
+"""
 _CONTROL = Path("/var/run/wireguard")
 """Where wireguard-go has its control sockets."""
 _PROGRAM_TIMEOUT = 20
@@ -53,8 +54,10 @@ class Keys:
         return _public(self._private()[0])
 
     def in_force(self, announced: str) -> str:
-        """Return the private key for `announced`, the public key that the other nodes were given. If that is not one of
-        ours, return the newest key, which the managers will receive."""
+        """Return the private key for `announced`, the public key that the other nodes were given.
+
+        If that is not one of this node's keys, return the newest key, which the managers will receive.
+        """
         keys = self._private()
         return next((key for key in keys if _public(key) == announced), keys[0])
 
@@ -91,7 +94,10 @@ def _public(key: str) -> str:
 
 
 def missing() -> MissingProgram | None:
-    """Return the program that this machine lacks for a tunnel, if any. Loads and starts nothing."""
+    """Return an error for the program that this machine lacks for WireGuard, or None.
+
+    No module is loaded and nothing is started.
+    """
     if shutil.which("wg") is None:
         return MissingProgram("wg", "wireguard-tools", "it sets up encrypted networks")
     if not _in_kernel() and shutil.which("wireguard-go") is None:
@@ -129,10 +135,15 @@ def _run(*command: str, given: str = "") -> subprocess.CompletedProcess[str]:
 
 
 class Tunnel:
-    """One agent's tunnel. Its namespace is created on first use, and its device with the first peer."""
+    """One agent's WireGuard tunnel for encrypted networks.
+
+    Its namespace is created on first use, and its device with the first peer.
+    """
 
     def __init__(self, directory: Path, *, addr: str, port: int) -> None:
-        """`addr` is this node's VXLAN endpoint, `port` the UDP port of every node's WireGuard."""
+        """Create the tunnel. `addr` is this node's VXLAN endpoint, and `port` is the UDP port of every node's
+        WireGuard.
+        """
         self.keys = Keys(directory / "wireguard.key")
         self._path = directory / "tunnel"
         self._addr = addr
@@ -192,7 +203,7 @@ class Tunnel:
         return device is None
 
     def _moved(self, index: int) -> bool:
-        """Return whether the device still has this node's previous address."""
+        """Return whether the WireGuard device still has this node's previous address."""
         return self._addr not in {
             cidr.partition("/")[0] for at, cidr in self.route.addresses() if at == index
         }
@@ -207,7 +218,7 @@ class Tunnel:
         return "\n".join(lines) + "\n"
 
     def _make(self, host: netlink.Socket) -> None:
-        """Create the device in the tunnel's namespace, down."""
+        """Create the WireGuard device in the tunnel's namespace, without bringing it up."""
         if reason := missing():
             raise reason
         # Left by an agent that was killed at this point
@@ -246,7 +257,7 @@ class Tunnel:
         if not done.returncode:
             done = _run("wg", "show", self._device, "listen-port")
         if done.returncode:
-            raise Unavailable(f"wireguard-go does not start: {_last_line(done)}")
+            raise Unavailable(f"wireguard-go failed to start: {_last_line(done)}")
 
     def _apply_settings(self, settings: str) -> None:
         """Apply the settings. A new private key restarts all sessions; otherwise the sessions of remaining peers
@@ -283,7 +294,7 @@ class Tunnel:
         """Remove the tunnel; wireguard-go exits with its device. Idempotent."""
         if namespaces.held(self._path):
             self.route.run([link_messages.link_delete(name=self._device)])
-            # A killed wireguard-go leaves it behind
+            # A killed wireguard-go leaves its control socket behind.
             (_CONTROL / f"{self._device}.sock").unlink(missing_ok=True)
         self.close()
         namespaces.drop(self._path)

@@ -62,14 +62,14 @@ class HostSupport:
     own: str = ""
     """/proc/self/attr/current: `unconfined`, or the agent's profile and its mode."""
     files: frozenset[str] = frozenset()
-    """Which of INCLUDES the distribution has."""
+    """The AppArmor include files (see INCLUDES) that this distribution has."""
 
 
 INCLUDES = ("abi/3.0", "tunables/global", "abstractions/base")
 
 
 def applies(facts: HostSupport) -> bool:
-    """Return whether containers get the profile."""
+    """Return whether containers on this machine get the default AppArmor profile."""
     return facts.enabled.startswith("Y") and facts.parser is not None and not facts.contained
 
 

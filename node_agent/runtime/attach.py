@@ -65,8 +65,11 @@ class Attachment:
         terminal: bool,
         holds_input: bool = False,
     ) -> None:
-        """`code` waits for the container to exit and returns its exit code. With `holds_input`, the client only reads,
-        and the process's input must stay open when it disconnects."""
+        """Create the attachment. `code` waits for the container to exit and returns its exit code.
+
+        With `holds_input`, the client only reads, and the process's input must stay open when the client
+        disconnects.
+        """
         self._stream = stream
         self._bundle = bundle
         self._code = code
@@ -75,8 +78,10 @@ class Attachment:
         self._detached = asyncio.Event()
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
-        """Yield output as it arrives, then the exit code (0 immediately if the client detaches). Closing the generator
-        leaves the process running; if `stays` is true, the caller must then run `idle`."""
+        """Yield the container's output as it arrives, then its exit code (0 immediately if the client
+        detaches). Closing the generator leaves the process running; if `stays` is true, the caller must then
+        run `idle`.
+        """
         try:
             async with run_concurrently(self._feed(source), self._detached.wait()) as (_, detaching):
                 while (data := await self._next(detaching)) is not None:

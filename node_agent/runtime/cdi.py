@@ -26,7 +26,7 @@ ALL = "all"
 """By convention, the device name that stands for all devices of a kind."""
 _SUPPORTED = frozenset(("env", "deviceNodes", "mounts", "hooks", "additionalGids"))
 _NEEDED = {"deviceNodes": ("path",), "mounts": ("hostPath", "containerPath"), "hooks": ("hookName", "path")}
-"""The required keys in each kind of edit."""
+"""The required keys in each kind of CDI container edit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class Device:
     """A CDI device, and the edits that it makes to a container."""
 
     name: str
-    """`vendor.com/class=name`."""
+    """The device's full CDI name: `vendor.com/class=name`."""
     edits: Json
     """The device's `containerEdits`."""
     common: Json
@@ -46,7 +46,7 @@ class Device:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """The paths of its device nodes. Two names for the same device have the same paths."""
+        """The paths of the device's nodes in /dev. Two names for the same device have the same paths."""
         return tuple(sorted(str(node.get("path")) for node in self.edits.get("deviceNodes") or ()))
 
 
@@ -69,7 +69,11 @@ def read(directories: Iterable[Path] = ()) -> Devices:
             try:
                 for device in parse(path.read_text()):
                     if device.name in here:
-                        log.warning("%s defines %s, which another file also defines", path, device.name)
+                        log.warning(
+                            "the CDI spec %s defines the device %s, which another spec file also defines",
+                            path,
+                            device.name,
+                        )
                     here[device.name] = device
             except (OSError, Invalid) as error:
                 log.warning("%s is not a valid CDI spec: %s", path, error)
@@ -91,7 +95,7 @@ def parse(text: str) -> Sequence[Device]:
             for device in spec.get("devices") or ()
         ]
     except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
-        raise Invalid(f"it is not in CDI format: {error!r}") from None
+        raise Invalid(f"the file is not in CDI format: {error!r}") from None
     if wrong := [device.name for device in devices if not is_name(device.name)]:
         raise Invalid(f"{wrong[0]!r} is not a device name of the form vendor.com/class=name")
     return devices
@@ -149,7 +153,7 @@ def chosen(task: Task, devices: Devices) -> Sequence[Device]:
         names += _requested(request, devices, f"device_requests[{index}]")
     for name in names:
         if name not in devices:
-            raise Invalid(f"devices: this node has no {name}: it has {_listed(devices)}")
+            raise Invalid(f"devices: this node has no CDI device {name}; available: {_listed(devices)}")
     return tuple(devices[name] for name in dict.fromkeys(names))
 
 
@@ -162,7 +166,7 @@ def _requested(request: DeviceRequest, devices: Devices, where: str) -> Sequence
     )
     if not kind:
         wanted = request.driver or ", ".join(request.capabilities) or "any kind"
-        raise Invalid(f"{where}: this node has no device for {wanted}: it has {_listed(devices)}")
+        raise Invalid(f"{where}: this node has no device for {wanted}; available: {_listed(devices)}")
     if request.device_ids:
         return tuple(f"{kind}={id}" for id in request.device_ids)
     there = distinct(devices, kind)
@@ -194,7 +198,7 @@ def inject(config: Json, devices: Sequence[Device], look: Callable[[str], Device
             if edits and not any(edits is other for other in done):
                 done.append(edits)
                 _apply(config, edits, device.name, look)
-    config["linux"] = config.pop("linux")  # must be the last key
+    config["linux"] = config.pop("linux")  # `linux` must stay the last key (see `Bundle.text`)
 
 
 def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNode | None]) -> None:

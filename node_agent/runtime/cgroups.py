@@ -31,7 +31,7 @@ class CgroupLayout:
     v1: Mapping[str, str] = field(default_factory=dict[str, str])
     unified: str = "/sys/fs/cgroup"
     swap: bool = True
-    """Whether swap can be limited."""
+    """Whether the cgroups can limit swap."""
     blkio_weight: bool = True
     realtime: bool = False
     namespaces: bool = True
@@ -156,12 +156,12 @@ class Usage:
 
     cpu_nanos: int
     memory: int
-    """Excludes inactive page cache, as in `docker stats`."""
+    """Memory in use, excluding inactive page cache, as in `docker stats`."""
     memory_cache: int = 0
     """Page cache, whether or not it can be reclaimed."""
     memory_rss: int = 0
     memory_limit: int
-    """0 means unlimited."""
+    """The memory limit; 0 means unlimited."""
     pids: int
     block_read: int
     block_write: int

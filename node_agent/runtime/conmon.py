@@ -35,7 +35,7 @@ class Start:
     name: str
     bundle: Path
     log: Path | None
-    """None disables logging."""
+    """The container's log file, or None to disable logging."""
     exits: Path
     sockets: Path
     terminal: bool

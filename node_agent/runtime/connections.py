@@ -10,7 +10,9 @@ from pathlib import Path
 
 _LISTEN = "0A"
 _OVER = ("05", "06", "07")
-"""FIN_WAIT2, TIME_WAIT and CLOSE: the peer has received everything that was sent to it."""
+"""The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to
+it.
+"""
 _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
 
@@ -35,7 +37,10 @@ def connected(rows: Iterable[str]) -> bool:
 
 
 def bound(rows: Iterable[str]) -> bool:
-    """Return whether a UDP port is being served. With UDP there is no way to know if a client is waiting."""
+    """Return whether the socket table shows a UDP server.
+
+    With UDP there is no way to know whether a client is waiting.
+    """
     return any(
         not _internal(local) and not int(_port(other), 16) for _, local, other, *_ in map(str.split, rows)
     )

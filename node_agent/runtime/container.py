@@ -43,7 +43,7 @@ class Record:
     stdin_once: bool = True
     """Whether conmon closes the container's input as soon as any client disconnects."""
     hooked: bool = False
-    """Whether the container has hooks, so that the runtime itself must start and delete it."""
+    """Whether the container has OCI hooks, so that the runtime itself must start and delete it."""
 
     @property
     def known_to_runc(self) -> bool:
@@ -77,21 +77,21 @@ class Container:
         self._clock = clock
         self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
         self.pid = 0
-        """0 until the container exists."""
+        """The pid of the container's first process; 0 until the container exists."""
         self.init: int | None = None
-        """pidfd of its first process, or None after that has exited."""
+        """A pidfd of the container's first process, or None after that process has exited."""
         self._monitor: int | None = None
         """pidfd of conmon, or None after it has exited."""
         self.attached = asyncio.Event()
-        """Set when a client has attached to its streams."""
+        """Set when a client has attached to the container's streams."""
 
     @cached_property
     def process(self) -> Json:
-        """The `process` section of its OCI configuration."""
+        """The `process` section of the container's OCI configuration."""
         return json.loads((self.bundle / "config.json").read_bytes())["process"]
 
     def processes(self) -> list[int]:
-        """Return the host pids of its processes."""
+        """Return the host pids of the container's processes."""
         return cgroups.processes(self.layout, self.record.cgroup)
 
     def watch(self) -> None:
@@ -111,8 +111,11 @@ class Container:
         self._end_orphaned_execs()
 
     def _read_pids(self) -> None:
-        """Find the init process from the file written after creation. If the agent was killed before writing it, use
-        the runtime's pid file, which is reliable as long as conmon, the parent, is running."""
+        """Find the container's init process from the file that the agent writes after creating it.
+
+        If the agent was killed before writing that file, use the runtime's pid file, which is reliable as
+        long as conmon, the parent, is running.
+        """
         pid, _, started = read_text(self.bundle / "init").partition(" ")
         if started.isdecimal():
             self.pid = int(pid)
@@ -151,7 +154,7 @@ class Container:
     # ------------------------------------------------------------------------------------ its end
 
     def send_signal(self, number: int) -> None:
-        """Send a signal to its first process. Raises NotFound if that has exited."""
+        """Send a signal to the container's first process. Raises NotFound if it has exited."""
         if self.init is not None and not self.ended.done():
             with suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self.init, number)
@@ -220,8 +223,10 @@ class Container:
             self._end(UNKNOWN_EXIT, self._clock.now())
 
     def oom_killed(self, *, failed: bool) -> bool:
-        """Return whether the kernel killed one of its processes for lack of memory. If it `failed` and its cgroup is
-        already gone, the kernel's log is searched."""
+        """Return whether the kernel killed one of the container's processes for lack of memory.
+
+        If the container `failed` and its cgroup is already gone, the kernel's log is searched.
+        """
         cgroup = self.record.cgroup
         if (self.bundle / "oom").exists() or cgroups.oom_kills(self.layout, cgroup) > 0:
             return True

@@ -127,8 +127,10 @@ def _rules() -> Iterator[Json]:
 
 
 def _patterns(numbers: frozenset[int]) -> Iterator[tuple[int, int]]:
-    """Yield a few (mask, value) pairs that match exactly these C ints below 64. The runtime compiles the profile for
-    every start, exec and health check, and one rule per family would make libseccomp 50% slower."""
+    """Yield a few (mask, value) pairs that together match exactly these numbers, which are C ints below 64.
+    The runtime compiles the profile for every start, exec and health check, and one rule per address family
+    would make libseccomp 50% slower.
+    """
     matched: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
     for free, number in product(range(64), repeat=2):
         matched[0xFFFFFFFF & ~free, number & ~free].add(number)

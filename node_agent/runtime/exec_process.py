@@ -15,8 +15,11 @@ Json = dict[str, Any]
 
 
 def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> Json:
-    """Return the OCI `process` for an exec. `own` is the container's `process`. Users are looked up in the root of
-    `pid`, its first process. A privileged command gets all of `held`, the agent's capabilities."""
+    """Return the OCI `process` object for an exec in a running container.
+
+    `own` is the container's own `process` object. User names are looked up in the root directory of `pid`,
+    the container's first process. A privileged command gets all of the agent's capabilities, `held`.
+    """
     process = {key: value for key, value in own.items() if key != "consoleSize"}
     process["args"] = list(request.argv)
     process["terminal"] = request.tty

@@ -49,7 +49,10 @@ class Command:
 
 
 class Exec:
-    """One running command. `events()` is its only consumer, and closing that generator kills the command."""
+    """One command running in a container.
+
+    `events()` is the only reader of its output, and closing that generator kills the command.
+    """
 
     def __init__(
         self, command: Command, *, terminal: bool, stdin: bool, rows: int = 0, cols: int = 0
@@ -299,8 +302,11 @@ class Exec:
         return not_started(self._head.decode(errors="replace")) if self._not_started() else status
 
     def _not_started(self) -> bool:
-        """Return whether the command failed to start. The runtime's exit code is checked too, because the pid file also
-        disappears when the container is killed."""
+        """Return whether the command failed to start, which shows as a missing pid file.
+
+        The runtime's exit code is checked too, because the pid file also disappears when the container is
+        killed.
+        """
         return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
     # ------------------------------------------------------------------------------------ ending

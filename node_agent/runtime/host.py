@@ -64,8 +64,10 @@ def seccomp_machine() -> seccomp.Machine:
 
 
 def _runs_x32() -> bool:
-    """Test for the x32 ABI by calling its getpid(2). Under a seccomp filter that could kill the agent, so support is
-    assumed."""
+    """Return whether the kernel supports the x32 ABI, by calling its getpid(2).
+
+    If the agent runs under a seccomp filter, the call could kill it, so support is then assumed.
+    """
     if "Seccomp:\t0" not in Path("/proc/self/status").read_text():
         return True
     return ctypes.CDLL(None).syscall(ctypes.c_long(0x40000000 | 39)) > 0

@@ -76,9 +76,10 @@ class Conmon:
         parallel: int = 0,
         clock: Clock | None = None,
     ) -> None:
-        """`runtimes` maps additional runtime names to programs, besides those in PATH. `parallel` is how many
-        containers are created at once (0 for twice the number of CPUs). Raises MissingProgram if the runtime or conmon
-        is not installed."""
+        """Create the runtime. `runtimes` maps additional runtime names to programs, besides those in PATH.
+        `parallel` is how many containers are created at once (0 for twice the number of CPUs). Raises
+        MissingProgram if the runtime or conmon is not installed.
+        """
         self._paths = paths
         self._clock = clock or SystemClock()
         self._conmon = host.program("conmon", "conmon", "it monitors containers")
@@ -113,7 +114,10 @@ class Conmon:
     # ------------------------------------------------------------------------------------ create
 
     async def create(self, launch: Launch) -> int:
-        """See RuntimePort. A container that an earlier, interrupted call created is reused."""
+        """Create a task's container without starting its process, and return the pid of its init.
+
+        A container that an earlier, interrupted call created is reused.
+        """
         task_id = launch.task.id
         existing = self._find(task_id)
         if existing is not None:
@@ -206,7 +210,10 @@ class Conmon:
     # ------------------------------------------------------------------------------------ start and signals
 
     async def start(self, task_id: str) -> None:
-        """See RuntimePort. Starting a container that is running or has exited does nothing."""
+        """Start the process of a created container.
+
+        Does nothing if the container is running or has exited.
+        """
         container = self._need(task_id)
         if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
             return
@@ -216,17 +223,22 @@ class Conmon:
             raise Invalid(conmon.runtime_error_message(words))
 
     async def kill(self, task_id: str, signal: str) -> None:
-        """See RuntimePort."""
+        """Send a signal, by name or number, to the container's init.
+
+        Raises NotFound if the container is not running.
+        """
         self._need(task_id).send_signal(signal_number(signal))
 
     def kill_command(self, task: Task) -> list[str]:
-        """Return a command with which any process can kill the task's container. Raises Invalid."""
+        """Return a command line with which another process, such as the fencing watchdog, can kill the task's
+        container. Raises Invalid.
+        """
         runtime = self._runtimes.path(task.spec.runtime)
         driver = ["--systemd-cgroup"] if self.uses_systemd else []
         return [runtime, f"--root={self._runtimes.root}", *driver, "kill", "--all", task.id, "KILL"]
 
     async def pause(self, task_id: str, paused: bool) -> None:
-        """See RuntimePort."""
+        """Pause or unpause all processes of a running container."""
         container = self._need_running(task_id)
         code, words = await self._runtimes.run(
             container.record.runtime, "pause" if paused else "resume", task_id
@@ -247,7 +259,9 @@ class Conmon:
         finally:
             place.unlink()
         if code:
-            raise Invalid(f"the limits cannot be changed: {conmon.runtime_error_message(words)}")
+            raise Invalid(
+                f"the container's resource limits cannot be changed: {conmon.runtime_error_message(words)}"
+            )
 
     def processes(self, task_id: str) -> Sequence[int]:
         """Return the host pids of the container's processes. Raises NotFound if it is not running."""
@@ -256,11 +270,14 @@ class Conmon:
     # ------------------------------------------------------------------------------------ ends
 
     async def wait(self, task_id: str) -> Exit:
-        """See RuntimePort."""
+        """Wait for the task's container to exit, and return its exit status.
+
+        Returns immediately if it has already exited.
+        """
         return await asyncio.shield(self._need(task_id).ended)
 
     async def running(self, task_id: str) -> bool:
-        """See RuntimePort."""
+        """Return whether the init process of the task's container is alive."""
         container = self._find(task_id)
         return (
             container is not None
@@ -270,12 +287,14 @@ class Conmon:
         )
 
     async def busy(self, task_id: str) -> bool:
-        """See RuntimePort."""
+        """Return whether a client may be waiting for a response: the container has a client connection or
+        serves UDP.
+        """
         container = self._need(task_id)
         return container.init is not None and connections.clients(container.pid)
 
     async def known(self) -> Sequence[str]:
-        """See RuntimePort."""
+        """Return the sorted ids of the tasks that have a container on this node, running or exited."""
         tasks = self._paths.run / "tasks"
         try:
             found = sorted(entry.name for entry in tasks.iterdir() if (entry / "bundle").is_dir())
@@ -335,7 +354,10 @@ class Conmon:
     # ------------------------------------------------------------------------------------ delete
 
     async def delete(self, task_id: str) -> None:
-        """See RuntimePort. Returns when no process, cgroup, state or file of the container is left."""
+        """Remove a task's container, running or not.
+
+        Returns when no process, cgroup, state or file of the container is left.
+        """
         container = self._find(task_id)
         if container is None:
             self._remove_files(task_id)
@@ -396,7 +418,10 @@ class Conmon:
     async def exec(
         self, task_id: str, request: ExecRequest, stdin: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
-        """See RuntimePort. The command starts when the first event is requested."""
+        """Run a command in the container, and yield its output followed by an `exit` event.
+
+        The command starts when the first event is requested.
+        """
         if not request.argv:
             raise Invalid("exec: there is no command to run")
         container = self._need_running(task_id)
@@ -422,7 +447,9 @@ class Conmon:
     async def attach(
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
-        """See RuntimePort."""
+        """Attach to the streams of the container's main process, and yield its output followed by an `exit`
+        event.
+        """
         container, stream = await self._attachable(task_id)
         document = json.loads(read_text(container.bundle / "config.json") or "{}")
         terminal = bool(document.get("process", {}).get("terminal"))
@@ -468,11 +495,13 @@ class Conmon:
             await asyncio.sleep(0.01)
 
     async def attached(self, task_id: str) -> None:
-        """See RuntimePort."""
+        """Wait until a client is or has been attached to the container."""
         await self._need(task_id).attached.wait()
 
     async def probe(self, task_id: str, argv: Sequence[str], timeout: float) -> tuple[int, str]:
-        """See RuntimePort."""
+        """Run one health check in the container, and return its exit code (124 on timeout) and at most 4 KiB
+        of output.
+        """
         container = self._need_running(task_id)
         process = self._exec_process(container, ExecRequest(argv=tuple(argv)))
         with self._command(container, process) as command:
@@ -502,8 +531,10 @@ class Conmon:
     # ------------------------------------------------------------------------------------ stats
 
     async def stats(self, task_id: str) -> ContainerStats:
-        """See RuntimePort. Network counters cover the container's own interfaces except loopback, and are 0 with host
-        networking."""
+        """Read the container's resource usage from its cgroup.
+
+        Network counters cover the container's own interfaces except loopback, and are 0 with host networking.
+        """
         container = self._need(task_id)
         used = cgroups.usage(self.layout, container.record.cgroup)
         if used is None:

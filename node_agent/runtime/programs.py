@@ -21,8 +21,9 @@ class OciRuntimes:
     """runc and compatible runtimes, sharing one state directory."""
 
     def __init__(self, root: Path, default: str, named: Mapping[str, str], *, systemd: bool) -> None:
-        """`named` maps additional runtime names to programs, besides those in PATH. Raises MissingProgram if the
-        default runtime is not installed."""
+        """Find the runtimes. `named` maps additional runtime names to programs, besides those in PATH. Raises
+        MissingProgram if the default runtime is not installed.
+        """
         self.root = root
         self.environment = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
@@ -49,7 +50,7 @@ class OciRuntimes:
             names = self.names()
             if wanted not in names:
                 raise Invalid(
-                    f"runtime: {wanted!r} is not an OCI runtime on this node: it has {', '.join(names)}"
+                    f"runtime: {wanted!r} is not an OCI runtime on this node; available: {', '.join(names)}"
                 )
             program = self._named.get(wanted, wanted)
             path = host.program(program, wanted, "the OCI runtime")

@@ -39,9 +39,12 @@ def _waits_to_start(pid: int) -> bool:
 
 
 async def _release(container: Container, fifo: Path) -> bool:
-    """Release init as `runc start` does. Init waits for a reader on its FIFO, writes one byte, and executes the
-    command. The FIFO is then removed, which is how runc distinguishes `running` from `created`. Returns False if this
-    fails and runc should try instead."""
+    """Let the container's init execute its command, as `runc start` does.
+
+    Init waits for a reader on its FIFO, writes one byte, and executes the command. The FIFO is then removed,
+    which is how runc distinguishes `running` from `created`. Returns False if this fails and runc should try
+    instead.
+    """
     try:
         if not stat.S_ISFIFO(fifo.stat().st_mode):
             return False
@@ -66,8 +69,9 @@ def exec_fifo(root: Path, task_id: str) -> Path:
 
 
 def never_ran(container: Container, root: Path, log: Path) -> bool:
-    """Return whether the container exited without running its command, because an agent was killed while releasing
-    init. In that case init fails to write to the FIFO, and logs the error."""
+    """Return whether the container exited without running its command, because an agent was killed while
+    starting it. In that case runc's init fails to write to its FIFO, and logs the error.
+    """
     if not container.record.known_to_runc or not container.ended.done() or container.ended.result().code != 1:
         return False
     if not exec_fifo(root, container.task_id).exists():

@@ -21,9 +21,10 @@ class User:
 
 
 def resolve(text: str, passwd: str, group: str) -> User:
-    """Resolve `user`, `uid`, `user:group` or `uid:gid` from the text of the two files, as Docker does. An unknown
-    number is used as it is, and an unknown name raises Invalid. Without a group, the user's primary and supplementary
-    groups apply."""
+    """Resolve `user`, `uid`, `user:group` or `uid:gid` from the text of a container's passwd and group files,
+    as Docker does. An unknown number is used as it is, and an unknown name raises Invalid. Without a group,
+    the user's primary and supplementary groups apply.
+    """
     name, separator, group_name = text.partition(":")
     entry = _passwd_entry(name, passwd)
     if entry is None and not name.isdecimal():
@@ -71,12 +72,12 @@ def _groups(group: str) -> list[tuple[list[str], int]]:
 
 
 def of_process(pid: int, text: str) -> User:
-    """Resolve a user with the files of the container in which `pid` runs."""
+    """Resolve a user with the passwd and group files of the container in which `pid` runs."""
     return in_root(f"/proc/{pid}/root", text)
 
 
 def in_root(root: str, text: str) -> User:
-    """Resolve a user with the files of the container whose root directory is `root`."""
+    """Resolve a user with the passwd and group files of the container whose root directory is `root`."""
     return resolve(text, read_inside(root, "etc/passwd"), read_inside(root, "etc/group"))
 
 

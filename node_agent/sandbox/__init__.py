@@ -1,4 +1,6 @@
-"""Builds images for users who are not administrators, without trusting their Dockerfiles or buildah's confinement.
+"""Builds images in a sandbox for users who are not administrators, without trusting their Dockerfiles or
+buildah's isolation.
 
-The whole build runs as an unprivileged user, with a root file system, an image store and a network of its own. The node
-takes only the finished image from it, as it would from any registry. See ADR 0151."""
+The whole build runs as an unprivileged user, with its own root file system, image store and network. The node
+imports only the finished image from the sandbox, as it would from any registry. See ADR 0151.
+"""

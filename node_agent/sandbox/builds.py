@@ -29,7 +29,9 @@ from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
 LIFETIME = 7 * 24 * 3600.0
-"""Seconds after which a sandbox and its cache are deleted, at the next sandboxed build of any user."""
+"""Seconds after which a build sandbox and its cache expire. Expired sandboxes are deleted at the next
+sandboxed build of any user.
+"""
 _LONGEST_TEXT = 64 * 1024
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin",
@@ -94,8 +96,11 @@ class SandboxedBuilds:
 
     @contextlib.asynccontextmanager
     async def _own_network(self, *, connected: bool) -> AsyncGenerator[str]:
-        """Yield the id of a network namespace like that of a task without networks: it reaches the outside, but neither
-        the node's loopback, nor the managers' ports, nor any overlay network."""
+        """Create a network namespace for a sandboxed build, and yield its id.
+
+        Like a task without networks, the build can reach the internet, but not the node's loopback, the
+        managers' ports or any overlay network.
+        """
         container = ContainerSpec(image="", network_mode="" if connected else "none")
         task = Task(id=RandomIds().new_id(), service_name="build", spec=TaskSpec(container=container))
         try:

@@ -1,7 +1,8 @@
-"""Runs one build in the sandbox, with the agent's own build code and an image store of the sandbox's.
+"""Runs one build inside the sandbox, using the agent's build code and the sandbox's own image store.
 
-Standard input has the request and the registry settings. The build's output goes to standard output, and an error to
-standard error. The context and the result are archives in `WORK`."""
+The request and the registry settings are read from standard input. The build's output goes to standard
+output, and an error to standard error. The build context and the resulting image are archives in `WORK`.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +45,9 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
 
 async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
     images = Images(Paths(state=STORE, run=Path("/run/pyswarm")), access=access)
-    request = replace(request, network="host")  # the sandbox's own, which is the one that was asked for
+    # Inside the sandbox, "host" is the sandbox's own network namespace, which is already the requested
+    # network.
+    request = replace(request, network="host")
     sent = request.context == "-"
     image_id = await images.build(_unpacked(request) if sent else request, _say, own_context=sent)
     await images.save([image_id], STORE / RESULT)

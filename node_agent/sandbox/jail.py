@@ -1,7 +1,9 @@
-"""Confines a build: `python -m node_agent.sandbox.jail DIRECTORY FILES`, as root and as the first process of new mount
-and PID namespaces. It replaces the root file system, and runs `inside` in a user namespace.
+"""Sets up a build's sandbox: `python -m node_agent.sandbox.jail DIRECTORY FILES`.
 
-DIRECTORY has `store` and `work`, which the build may change. FILES has its `hosts` and `resolv.conf`."""
+It runs as root, as the first process of new mount and PID namespaces. It replaces the root file system, and
+runs the module `inside` in a user namespace. DIRECTORY contains `store` and `work`, which the build may
+change. FILES contains the build's `hosts` and `resolv.conf`.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +18,12 @@ from node_agent.storage import mounts
 from node_agent.storage.mounts import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_RDONLY, MS_REMOUNT
 
 FIRST_ID = 0x7000_0000
-"""The node's id of the sandbox's root. It is above the ranges of useradd, /etc/subuid and systemd's containers."""
+"""The host uid and gid to which the sandbox's root user is mapped. It is above the ranges of useradd,
+/etc/subuid and systemd's containers.
+"""
 IDS = 1 << 24
-"""Images may have files of users with ids far above 65535."""
+"""The number of ids mapped into the sandbox. Images may contain files whose owners have ids far above 65535.
+"""
 STORE, WORK = Path("/store"), Path("/work")
 _CODE = Path(__file__).resolve().parents[2]
 _SHOWN = (
@@ -26,7 +31,8 @@ _SHOWN = (
     *("/etc/ld.so.cache", "/etc/alternatives", "/etc/ssl/certs", "/etc/containers/policy.json"),
     *(sys.base_prefix, sys.prefix, str(_CODE / "node_agent"), str(_CODE / "pyswarm")),
 )
-"""All that the build sees of the node, read-only: programs, and what to trust."""
+"""The only host paths that the build can see, read-only: programs and trust settings such as CA certificates.
+"""
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _CLONE_NEWNS, _CLONE_NEWUSER = 0x20000, 0x10000000
 
@@ -60,7 +66,7 @@ def _change_root(directory: Path, files: Path) -> None:
     for name in ("proc", "sys/fs/cgroup", "old"):
         (root / name).mkdir(parents=True)
     mounts.mount("proc", root / "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
-    # runc insists on a cgroup file system, but runs the steps without changing it.
+    # runc requires a cgroup file system, but runs the build steps without changing it.
     mounts.mount("cgroup2", root / "sys/fs/cgroup", "cgroup2")
     mounts.mount("", root / "sys/fs/cgroup", flags=MS_BIND | MS_REMOUNT | MS_RDONLY)
     os.chdir(root)

@@ -1,4 +1,4 @@
-"""Takes the image out of a sandbox, whose files are not trusted."""
+"""Copies the finished image out of a build sandbox, whose files are not trusted."""
 
 from __future__ import annotations
 
@@ -17,11 +17,13 @@ _LARGEST_INDEX = 1024 * 1024
 
 
 def copy_image(source: Path, target: Path) -> None:
-    """Write a new archive with only the configuration and the layers of the image in `source`. Whatever names the
-    sandbox gave it are left behind. Blocking. Raises Invalid."""
+    """Copy the image in the archive `source` to a new archive, keeping only its configuration and layers.
+
+    Any tags that the sandbox gave it are dropped. This call blocks. Raises Invalid.
+    """
     try:
         if not stat.S_ISREG(source.lstat().st_mode):
-            raise OSError("it is not a regular file")
+            raise OSError("the image archive is not a regular file")
         with (
             open(os.open(source, os.O_RDONLY | os.O_NOFOLLOW), "rb") as file,
             tarfile.open(fileobj=file, mode="r:") as given,
@@ -43,13 +45,13 @@ def copy_image(source: Path, target: Path) -> None:
         AttributeError,
         RecursionError,
     ) as error:
-        raise Invalid(f"the build left no usable image: {error}") from None
+        raise Invalid(f"the sandboxed build produced no usable image: {error}") from None
 
 
 def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
     file = archive.extractfile(name)
     if file is None:
-        raise ValueError(f"{name} is not a file")
+        raise ValueError(f"{name} in the image archive is not a file")
     return file
 
 

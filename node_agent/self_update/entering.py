@@ -1,8 +1,9 @@
-"""Starts the installer on a node of 0.1.0, which has no upgrade command, from inside a container.
+"""Starts the installer from inside a container, on a node that runs pyswarm 0.1.0, which has no upgrade
+command.
 
-The container carries the packages. It is privileged, shares the host's PID namespace, and mounts the host's /usr. It
-finds the agent that started it through its conmon, and enters that agent's namespaces: `python3 -I /enter.pyz
-check|begin PATIENCE`.
+The container holds the new packages. It is privileged, shares the host's PID namespace, and mounts the host's
+/usr. It finds the agent that started it through its conmon process, and enters that agent's namespaces.
+Usage: `python3 -I /enter.pyz check|begin TIMEOUT`.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class Agent:
         return self.command[-1]
 
     def seen(self, path: str) -> Path:
-        """Return the path under which this container reaches a path of the agent."""
+        """Return the path through which this container can access `path` in the agent's mount namespace."""
         return Path(f"/proc/{self.pid}/root") / path.lstrip("/")
 
 
@@ -97,7 +98,7 @@ def _in_namespaces(agent: Agent, command: Iterable[str]) -> Sequence[str]:
 
 def _write_job(agent: Agent, directory: Path) -> None:
     incoming = directory / "incoming"
-    for name in ("good", "bad", "progress.json"):  # of an upgrade that was rolled back
+    for name in ("good", "bad", "progress.json"):  # left by an earlier upgrade that was rolled back
         (directory / name).unlink(missing_ok=True)
     incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
     names = sorted(path.name for path in Path("/packages").iterdir())
@@ -111,7 +112,7 @@ def _write_job(agent: Agent, directory: Path) -> None:
 
 
 def _join_groups(agent: Agent) -> None:
-    """Move this process into the agent's cgroups, because everything in the container's is killed with it."""
+    """Move this process into the agent's cgroups, so that it is not killed when the container stops."""
     for line in _groups(agent.pid):
         _, names, path = line.split(":", 2)
         for name in (names.removeprefix("name="),) if names else ("", "unified"):

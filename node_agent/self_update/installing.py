@@ -24,9 +24,11 @@ from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
 
 PATIENCE = 180.0
-"""Seconds in which the agent must reconnect to a manager. The upgrade must be confirmed within twice this time."""
+"""Seconds within which the upgraded agent must reconnect to a manager. The upgrade must be confirmed within
+twice this time.
+"""
 LOCK = 120
-"""Seconds that apt waits for the lock of another apt."""
+"""Seconds that apt waits for another apt process to release the package lock."""
 _QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
 """PYSWARM_NO_RESTART keeps the Debian package from restarting the daemons itself."""
 _APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
@@ -44,7 +46,9 @@ config.session_file.unlink(missing_ok=True)
 tmpfs.ensure(config.run)
 daemons.start(config)
 """
-"""Runs under the new version and, after a rollback, under the previous one, so it uses the module names of 0.1.0."""
+"""The script that restarts the daemons. It runs under the new version and, after a rollback, under the
+previous one, so it uses the module names of pyswarm 0.1.0.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +57,9 @@ class Job:
     """The node's state directory."""
     run: str
     packages: tuple[str, ...]
-    """Package files. This machine installs those that fit it (`packing.fitting`)."""
+    """The uploaded package files. This machine installs the ones that match its system (see
+    `packing.fitting`).
+    """
     patience: float = PATIENCE
 
 
@@ -69,7 +75,7 @@ class Failure(Exception):
 
 
 def read(directory: Path) -> Progress:
-    """Return the progress of the last job."""
+    """Return the progress of the most recent upgrade, as recorded in `directory`."""
     try:
         return Progress(**json.loads((directory / "progress.json").read_text()))
     except (OSError, ValueError, TypeError):
@@ -88,7 +94,10 @@ def read_job(directory: Path) -> Job:
 
 
 def perform(directory: Path) -> None:
-    """Run the job and record its progress in the directory. It replaces the installation of this interpreter."""
+    """Run the upgrade job in `directory`, and record its progress there.
+
+    The job replaces the pyswarm installation that this interpreter belongs to.
+    """
     job, here = read_job(directory), packing.installed()
     note(directory, "installing")
     try:
@@ -100,7 +109,8 @@ def perform(directory: Path) -> None:
         return
     try:
         python = install(packages)
-        _run(python, "-c", "import manager.main, node_agent.main")  # before anything is stopped
+        # Check that the new version imports, before any daemon is stopped.
+        _run(python, "-c", "import manager.main, node_agent.main")
         _restart(python, job)
         note(directory, "trying")
         _wait_until_confirmed(job, directory)
@@ -203,7 +213,7 @@ def _run(*command: str) -> None:
 
 
 def _checked(directory: Path) -> str | None:
-    """Return why the job cannot be installed, or None."""
+    """Return the reason why the upgrade job's packages cannot be installed, or None if they can."""
     try:
         check(packing.fitting(read_job(directory).packages, packing.installed()))
     except (Failure, packing.Unpackable) as error:

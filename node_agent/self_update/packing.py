@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 PACKAGED = "/usr/lib/pyswarm"
-"""Where the Debian package keeps its environment."""
+"""The directory of the Debian package's Python environment."""
 _ROOT = Path(__file__).resolve().parents[2]
 _SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 _ORIGIN = "origin.json"
@@ -36,7 +36,7 @@ class Installed:
     kind: Literal["deb", "wheel", "checkout"]
     version: str
     place: str
-    """The virtual environment that it is installed in, or the directory of the checkout."""
+    """The virtual environment in which pyswarm is installed, or the directory of the git checkout."""
     system: str
     """The system that a Debian package must be built for, such as `debian12_amd64`; "" without dpkg."""
 
@@ -54,14 +54,17 @@ def installed() -> Installed:
 
 
 def origin() -> Mapping[str, Any]:
-    """Return where pip originally got pyswarm (PyPA's direct_url.json); {} for an index. Upgrades install from their
-    own file, so they preserve this with `keep_origin`."""
+    """Return the source from which pip originally installed pyswarm (PyPA's direct_url.json), or {} for a
+    package index. An upgrade installs from an uploaded file, so it preserves this record with `keep_origin`.
+    """
     found = metadata.distribution("pyswarm")
     return json.loads(found.read_text(_ORIGIN) or found.read_text("direct_url.json") or "{}")
 
 
 def keep_origin(origin: Mapping[str, Any]) -> None:
-    """Store the origin with the version that was just installed, and add the file to pip's RECORD."""
+    """Write the original installation source (direct_url.json) into the version that was just installed, and
+    add the file to pip's RECORD.
+    """
     importlib.invalidate_caches()
     found = metadata.distribution("pyswarm")
     (record,) = (Path(str(found.locate_file(file))) for file in found.files or () if file.name == "RECORD")
@@ -84,8 +87,9 @@ def _fields(text: str, between: str) -> dict[str, str]:
 
 
 def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
-    """Return the files that can replace an installation, judged by their names: the Debian package for its system, or
-    the wheels. Raises Unpackable. Pure."""
+    """Select, by file name, the packages that can replace an installation: the Debian package for its system,
+    or the wheels. Raises Unpackable if none can.
+    """
     debs = [file for file in files if file.endswith(".deb")]
     if mine := [file for file in debs if file.endswith(f"+{here.system}.deb")]:
         return mine
@@ -94,15 +98,15 @@ def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
     if debs:
         raise Unpackable(
             f"none of the packages matches the node's system ({here.system}): build one with `make deb` on "
-            "such a machine, "
-            "and pass both"
+            "a machine with that system, and pass both packages to `pyswarm upgrade`"
         )
     if here.kind == "deb":
         raise Unpackable(
-            "it has pyswarm as a Debian package, and a wheel cannot replace that: build a package with `make deb`"
+            "the node has pyswarm as a Debian package, which a wheel cannot replace: build a package with "
+            "`make deb`"
         )
     raise Unpackable(
-        f"it runs pyswarm from a checkout: pass a Debian package, or update {here.place} with git"
+        f"the node runs pyswarm from a checkout: pass a Debian package, or update {here.place} with git"
     )
 
 
@@ -184,7 +188,10 @@ def own_wheel(directory: Path) -> Path:
 
 
 def requirements() -> Sequence[str]:
-    """Return what this pyswarm depends on. A checkout may have changed since pip recorded that."""
+    """Return the Python packages that this pyswarm requires.
+
+    For a checkout they are read from pyproject.toml, which may have changed since pip installed it.
+    """
     project = _checkout_project()
     return project["project"]["dependencies"] if project is not None else metadata.requires("pyswarm") or ()
 
@@ -208,7 +215,9 @@ def repack(found: metadata.Distribution, directory: Path) -> Path:
     names = [str(path) for path in found.files or () if _own(path)]
     info = next((top for name in names if (top := name.partition("/")[0]).endswith(".dist-info")), "")
     if not info or not tags(found):
-        raise Unpackable(f"the {found.name} in {base} was not installed by pip")
+        raise Unpackable(
+            f"the package {found.name} in {base} was not installed by pip, so it cannot be packed as a wheel"
+        )
     parts = zip(*(tag.split("-") for tag in tags(found)), strict=True)
     tag = "-".join(".".join(sorted({*part})) for part in parts)
     return _write_wheel(directory, info, tag, {name: base / name for name in names})

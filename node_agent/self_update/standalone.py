@@ -21,7 +21,10 @@ _FILES = (
 
 
 def bundle(target: Path, module: str = "installing") -> None:
-    """Write the bundle to `target`. It runs the `main` function of `module`."""
+    """Write the installer as a single zip application to `target`.
+
+    The application runs the `main` function of `module`.
+    """
     root = Path(__file__).parents[2]
     with zipfile.ZipFile(target, "w") as archive:
         archive.writestr("__main__.py", f"from node_agent.self_update.{module} import main\nmain()\n")

@@ -24,13 +24,17 @@ MARK = "/.dockerenv"
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
 _UNUSED = "unused"
-"""Marker file that exists until a task has run in the layer. Until then, no task accounts for the layer."""
+"""Marker file that exists until a task has run in the writable layer. Until then, no task is responsible for
+deleting the layer.
+"""
 _OWNER = "layer"
-"""File in a task's directory that names the owner of its layer, if that is not the task itself."""
+"""File in a task's directory that names the standalone container whose writable layer the task uses. A
+service's task has no such file.
+"""
 
 
 class Layers:
-    """All layers of one node."""
+    """Manages the writable layers of all containers on one node."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
@@ -117,11 +121,15 @@ class Layers:
         return {marker.parent.name: marker.stat().st_mtime for marker in markers}
 
     def gone(self, keep: Collection[str], before: float) -> list[str]:
-        """Return the containers from `unused` that are not in `keep` and are older than `before`."""
+        """Return the never-started containers that are not in `keep` and whose writable layer was created
+        earlier than `before`.
+        """
         return [owner for owner, made in self.unused().items() if owner not in keep and made < before]
 
     def sizes(self) -> Mapping[str, tuple[int, bool]]:
-        """Return, by owner, each layer's size in bytes and whether it is mounted. Walks every layer's whole tree."""
+        """Return each writable layer's size in bytes and whether it is mounted, keyed by the id of its task
+        or standalone container. Walks every layer's whole tree.
+        """
         found: dict[str, tuple[int, bool]] = {}
         with suppress(FileNotFoundError):
             for place in (self._paths.state / "tasks").iterdir():

@@ -65,7 +65,7 @@ _RENAME_EXCHANGE = 2
 
 
 def mount(source: str, target: Path | str, fstype: str = "", flags: int = 0, data: str = "") -> None:
-    """mount(2)."""
+    """Mount a file system with the mount(2) system call. Raises OSError."""
     result = _libc.mount(
         os.fsencode(source),
         os.fsencode(target),

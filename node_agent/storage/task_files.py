@@ -21,7 +21,7 @@ class TaskFiles:
     """Writes the secret and config files for the tasks of one node."""
 
     def __init__(self, paths: Paths, node: Node) -> None:
-        """`node` supplies the values for templates."""
+        """Create the writer. `node` supplies the values for templates in secrets and configs."""
         self._paths = paths
         self._node = node
 
@@ -38,7 +38,9 @@ class TaskFiles:
             where = f"secrets[{number}]"
             item = secrets.get(reference.source_id)
             if item is None:
-                raise Invalid(f"{where}: secret {reference.source_name} is not on this node")
+                raise Invalid(
+                    f"{where}: the managers have not sent secret {reference.source_name} to this node"
+                )
             content = render_payload(item, task, self._node, secrets, configs)
             target = _file_target(where, reference, item.spec.name, _SECRETS)
             if target in taken:
@@ -54,7 +56,9 @@ class TaskFiles:
             where = f"configs[{number}]"
             config = configs.get(reference.source_id)
             if config is None:
-                raise Invalid(f"{where}: config {reference.source_name} is not on this node")
+                raise Invalid(
+                    f"{where}: the managers have not sent config {reference.source_name} to this node"
+                )
             content = render_payload(config, task, self._node, secrets, configs)
             target = _file_target(where, reference, config.spec.name, "/")
             made.append(self._single(task, f"c{number}", target, content, reference, where))
@@ -76,7 +80,7 @@ def _file_target(where: str, reference: FileReference, name: str, base: str) -> 
     target = reference.target or name
     if ".." in target.split("/") or not target.strip("/") or "\0" in target:
         raise Invalid(
-            f"{where}: invalid target {target!r}: want a file name, or an absolute path without `..`"
+            f"{where}: invalid target {target!r}: use a file name, or an absolute path without `..`"
         )
     return clean_path(target if target.startswith("/") else f"{base}/{target}")
 

@@ -47,7 +47,7 @@ _FILES = _SETTINGS | {
 
 @dataclass(slots=True)
 class _Work:
-    """The inputs and results of one `prepare` call."""
+    """The inputs and results of preparing one task's mounts."""
 
     task: Task
     image: ImageConfig
@@ -62,8 +62,9 @@ class _Work:
 
     @property
     def owner(self) -> str:
-        """The id that owns the anonymous volumes and is recorded as the user of all volumes: the standalone container's
-        if there is one, otherwise the task's."""
+        """The id that is recorded as the user of the volumes and the owner of the anonymous ones: the
+        standalone container's id if there is one, otherwise the task's.
+        """
         return self.task.layer or self.task.id
 
 
@@ -98,15 +99,17 @@ class TaskMounts:
         return work.mounts
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
-        """Raise the error that `make` would raise for a bind mount. Like `make`, it creates missing source directories
-        where the mount asks for that."""
+        """Check the task's bind mounts without mounting them, and raise the error that `make` would raise.
+
+        Like `make`, it creates missing source directories where the mount asks for that.
+        """
         work = _Work(task, image, lower, {})
         for number, mount in enumerate(task.spec.container.mounts):
             if mount.type == "bind":
                 self._numbered_mount(work, number, mount)
 
     def _numbered_mount(self, work: _Work, number: int, mount: Mount) -> BindMount:
-        """Prepare one mount. Errors name it by its number."""
+        """Prepare one mount. An error identifies the mount by its index, such as `mounts[2]`."""
         where = f"mounts[{number}]"
         target = _target(where, mount.target)
         try:
@@ -136,7 +139,7 @@ class TaskMounts:
             return self._volume(work, mount, target)
         if mount.type == "tmpfs":
             return self._tmpfs(mount, target)
-        raise Invalid(f"mount type {mount.type!r} is not supported here: use bind, volume, tmpfs or image")
+        raise Invalid(f"mount type {mount.type!r} is not supported: use bind, volume, tmpfs or image")
 
     def _bind(self, work: _Work, mount: Mount, target: str) -> BindMount:
         source = Path(mount.source)
@@ -165,7 +168,9 @@ class TaskMounts:
         return BindMount(source=str(source), target=target, options=(how, propagation, read_only))
 
     def _engine_socket(self, asked: Path) -> Path:
-        """Return the socket that serves the Engine API here: pyswarm's, or else that of a local Docker daemon."""
+        """Return the socket that serves the Engine API on this node: pyswarm's, or else that of a local
+        Docker daemon.
+        """
         own = self._paths.docker_socket
         if own is not None:
             return own
@@ -219,16 +224,20 @@ class TaskMounts:
         return BindMount(source=str(data), target=target, options=options)
 
     def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
-        """Return the volume to create, and whether its options override those of an existing volume on this node.
+        """Return the volume to create for a mount, and whether its options replace those of an existing
+        volume on this node.
 
-        A cluster volume's options always override. Without a cluster volume, the mount's options override, so that
-        every node mounts the same thing."""
+        The options of a volume that the managers know always replace the local ones. For other volumes the
+        mount's options do, so that every node mounts the same thing.
+        """
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver
         if known is not None:
             return from_spec(known.spec, now), True
         if driver is not None and driver.name not in ("", "local"):
-            raise Invalid(f"volume driver {driver.name!r} is not on this node: use local")
+            raise Invalid(
+                f"volume driver {driver.name!r} is not available on this node: use the local driver"
+            )
         options = dict(driver.options) if driver is not None else {}
         wanted = LocalVolume(name=name, options=options, labels=dict(mount.volume_labels), created=now)
         return wanted, bool(options)
@@ -256,9 +265,12 @@ class TaskMounts:
             ) from error
 
     def _subpaths(self, work: _Work) -> None:
-        """Bind each subpath of a volume or image (already converted to a bind) to a directory of the agent.
+        """For each mount with a `subpath` of a volume or image, bind that subpath to a directory of the
+        agent, which the container then mounts.
 
-        The bind uses a file descriptor, so a symlink that a container creates meanwhile cannot escape the volume."""
+        The bind uses a file descriptor, so a symlink that a container creates meanwhile cannot escape the
+        volume.
+        """
         for number, mount in enumerate(work.task.spec.container.mounts):
             if mount.type in ("volume", "bind") and mount.volume_subpath:
                 made = work.mounts[number]

@@ -32,10 +32,10 @@ _STRAY = 3600.0
 
 
 class Storage:
-    """The real implementation of StoragePort."""
+    """Prepares and removes the file systems of this node's tasks. Implements `StoragePort`."""
 
     def __init__(self, paths: Paths, node: Node, clock: Clock | None = None) -> None:
-        """`node` supplies the values for templates in secrets and configs."""
+        """Create the storage. `node` supplies the values for templates in secrets and configs."""
         self._paths = paths
         self._clock = clock or SystemClock()
         self._volumes = VolumeStore(paths.state / "volumes")
@@ -57,7 +57,9 @@ class Storage:
         configs: Mapping[str, Config],
         volumes: Mapping[str, Volume],
     ) -> tuple[Path, Sequence[BindMount]]:
-        """See StoragePort."""
+        """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in
+        order.
+        """
         self._check_run()
         made = await self._mounts.make(task, image, lower, volumes)
         root = self._layers.mount(task, image.id, lower)
@@ -66,13 +68,18 @@ class Storage:
         return root, sorted(made, key=lambda mount: mount.target.count("/"))
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
-        """See StoragePort."""
+        """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting
+        anything.
+        """
         self._mounts.check_binds(task, image, lower)
 
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:
-        """See StoragePort. The image's passwd and group are read without following links out of it."""
+        """Return the ids and home directory of the user that the task runs as.
+
+        The image's passwd and group files are read without following symlinks out of the image.
+        """
         spec = task.spec.container
         wanted = spec.user or image.user
         groups = (*spec.groups, *spec.group_add)
@@ -84,15 +91,21 @@ class Storage:
         return (found.uid, found.gid, extra), _home(found.uid, passwd)
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
-        """See StoragePort. Anonymous volumes are removed with the layer; named volumes are kept."""
+        """Unmount and remove what `prepare` created for a task.
+
+        Anonymous volumes are removed with the writable layer; named volumes are kept.
+        """
         await asyncio.to_thread(self._release, task_id, keep_layer)
 
     async def forget(self, task_id: str) -> None:
-        """See StoragePort."""
+        """Delete all files of a task or standalone container, including its log."""
         await asyncio.to_thread(self._forget, task_id)
 
     async def known(self) -> Sequence[str]:
-        """See StoragePort. Containers that were never started are left out, because they have no task."""
+        """Return the sorted ids of the tasks that have files or mounts on this node.
+
+        Containers that were never started are left out, because they have no task.
+        """
         found = set[str]()
         for base in (self._paths.state / "tasks", self._paths.run / "tasks"):
             with suppress(FileNotFoundError):
@@ -100,11 +113,15 @@ class Storage:
         return sorted(found - set(self._layers.unused()))
 
     def layer_image(self, owner: str) -> str:
-        """See `Layers.image`."""
+        """Return the id of the image under a standalone container's writable layer, or "" if the layer does
+        not exist yet.
+        """
         return self._layers.image(owner)
 
     def layers(self) -> Mapping[str, tuple[int, bool]]:
-        """See `Layers.sizes`."""
+        """Return each writable layer's size in bytes and whether it is mounted, keyed by the id of its task
+        or standalone container.
+        """
         return self._layers.sizes()
 
     async def forget_unused(self, containers: Collection[str]) -> None:

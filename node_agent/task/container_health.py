@@ -50,9 +50,11 @@ class ContainerHealth:
         *,
         forever: bool = False,
     ) -> Reason:
-        """Probe the container until it is unhealthy, and return why. With `forever`, keep probing instead.
+        """Run the container's health checks until it is unhealthy, and return the reason. With `forever`,
+        keep checking even then.
 
-        Probes pause while `moving` is not set. `show` is called with each result.
+        Checks are suspended while the event `moving` is not set, which means that the container is paused.
+        `show` is called with each result.
         """
         health = self._so_far(status)
         while forever or health.state != "unhealthy":

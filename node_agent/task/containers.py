@@ -26,7 +26,7 @@ from pyswarm.transport.message import own_fields
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """Docker's kinds of file system changes."""
 _TOO_LONG = "Health check exceeded timeout"
-"""The output of a check that timed out. Docker reports exit code -1 for it."""
+"""The output recorded for a health check that timed out. Docker reports exit code -1 for such a check."""
 _OPAQUE = "trusted.overlay.opaque"
 
 
@@ -57,11 +57,14 @@ class Containers:
         await self._worker.limit(asked.container)
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
-        """See `Worker.connected`."""
+        """Wait until a running standalone container is connected to exactly these networks.
+
+        Raises Unavailable on timeout.
+        """
         await self._worker.connected(container, networks)
 
     async def removal(self, owners: Collection[str]) -> None:
-        """See `Worker.removal`."""
+        """Wait, for a limited time, until these removed tasks or standalone containers have been cleaned up."""
         await self._worker.removal(owners)
 
     async def stats(self, task: str) -> Mapping[str, Any]:
@@ -70,7 +73,10 @@ class Containers:
         return {each.name: getattr(found, each.name) for each in own_fields(found)}
 
     def user_problem(self, task: str, user: str) -> str:
-        """See `CheckUser`. Raises NotFound."""
+        """Return the reason why a command cannot run as `user` in the task's container, or "" if it can.
+
+        Raises NotFound if the task is not running on this node.
+        """
         try:
             users.of_process(self._worker.started(task).status.pid, user)
         except Invalid as error:

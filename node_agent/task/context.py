@@ -38,13 +38,15 @@ class WorkerOptions:
     """Maximum delay between a task's removal from the load balancers and its stop signal. It lets other nodes update
     their tables and clients receive their responses. There is no delay if no other node sends to the task."""
     proxy_drain_delay: float = 5.0
-    """Replaces `drain_delay` for a task behind the proxy, to let it finish the requests that it has."""
+    """The drain delay for a task that receives requests from the HTTP proxy, instead of `drain_delay`. It
+    lets the task finish the requests in progress.
+    """
     lookup_time: float = 0.1
     """Time allowed for a client that resolved the task's address just before its removal to connect."""
     resync_interval: float = 60.0
     """Interval for correcting drift in the kernel's network tables and for unmounting unused images."""
     attach_timeout: float = 60.0
-    """How long a container with `attach_first` waits for its client to attach."""
+    """How long the start of a container with `attach_first` waits for a client to attach."""
     lack_pause: float = 1.0
     """Delay before retrying a step that failed for lack of file descriptors, processes or space."""
     hook_timeout: float = 300.0
@@ -64,7 +66,10 @@ class Dependencies:
     tables: Tables = field(default_factory=Tables)
 
     def take(self, assignments: Assignments) -> None:
-        """Apply assignments: a complete set replaces everything, and a delta changes only the objects that it names."""
+        """Update the secrets, configs, volumes and network tables from the managers' assignments.
+
+        A complete set replaces everything, and a delta changes only the objects that it names.
+        """
         self.tables.take(assignments)
         if assignments.complete:
             for known in (self.secrets, self.configs, self.volumes):
@@ -104,4 +109,6 @@ class NodeContext:
     """Limits how many containers are prepared or started at the same time."""
     dependencies: Dependencies
     managers: ManagerLink | None = None
-    """If None, tasks are never restarted locally, only by the managers."""
+    """Reports whether the managers are reachable, so that the node can restart containers itself when they
+    are not. If None, only the managers restart tasks.
+    """

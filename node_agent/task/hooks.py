@@ -36,7 +36,7 @@ async def run(
     except (PyswarmError, OSError) as error:
         return f"{where}: {error}"
     said = " ".join(output.decode(errors="replace").split())[:200]
-    return f"{where} exited {code}: {said}" if code else ""
+    return f"{where} exited with code {code}: {said}" if code else ""
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

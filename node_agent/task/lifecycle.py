@@ -21,7 +21,9 @@ Container = Literal["absent", "present", "started", "ended"]
 
 
 MADE_AHEAD = 30.0
-"""How many seconds before its start a held task's container is created. A created container uses a few MiB."""
+"""A task that is waiting to start gets its container created this many seconds in advance. A created
+container uses a few MiB.
+"""
 
 
 class Step(Enum):
@@ -29,17 +31,19 @@ class Step(Enum):
 
     ACCEPT = "accept"
     PREPARE = "prepare"
-    """Prepare the image, root file system, volumes and network; ends in READY."""
+    """Prepare the image, root file system, volumes and network. The task then is READY."""
     HOLD = "hold"
-    """Wait until the desired state changes. Meanwhile create the container, if the task starts soon."""
+    """Wait until the managers allow the task to start. Meanwhile create the container, if the task starts
+    soon.
+    """
     START = "start"
-    """Create and start the container; ends in RUNNING (or STARTING until healthy)."""
+    """Create and start the container. The task then is RUNNING, or STARTING until it is healthy."""
     WATCH = "watch"
-    """Wait for the exit; meanwhile check the health."""
+    """Wait for the container to exit, and run its health checks meanwhile."""
     STOP = "stop"
-    """Stop the container if there is one; ends in SHUTDOWN."""
+    """Stop the container if there is one. The task then is SHUTDOWN."""
     LOST = "lost"
-    """The container is gone and its exit status is unknown; ends in FAILED."""
+    """The container is gone and its exit status is unknown, so mark the task as FAILED."""
     CLEAN = "clean"
     """The task is in a terminal state: release its resources."""
 
@@ -49,7 +53,7 @@ class Stopping:
     """A user's overrides for the stop signal and grace period in a container's spec."""
 
     signal: str = ""
-    """"" uses the container's own stop signal."""
+    """The stop signal, or "" for the one in the container's spec."""
     grace: float | None = None
     """Seconds from the signal to SIGKILL. None uses the container's own grace period; negative waits forever."""
 
@@ -82,10 +86,12 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
 
 
 def starts_soon(task: Task, now: float) -> bool:
-    """Return whether a held task's container should be created in advance.
+    """Return whether the container of a task that is waiting to start should be created in advance.
 
-    That applies while it waits for its predecessor or its restart delay, but not while it waits for other services,
-    which may take indefinitely. Tasks with per-slot volumes are excluded: the predecessor still owns them."""
+    That is the case while the task waits for its predecessor to stop or for its restart delay, but not while
+    it waits for other services, which may take indefinitely. Tasks with per-replica volumes are excluded,
+    because the predecessor still uses the volumes.
+    """
     return not task.waiting_for and not task.slot_volumes and task.not_before - now < MADE_AHEAD
 
 
@@ -139,7 +145,9 @@ class HealthPolicy:
     retries: int = DEFAULT_RETRIES
     start_period: float = 0.0
     start_interval: float | None = None
-    """If None, probes start close together and spread out to Docker's default of 5 s."""
+    """Seconds between checks during the start period. If None, the checks start close together and spread out
+    to Docker's default of 5 s.
+    """
 
 
 def health_policy(
@@ -182,7 +190,7 @@ def _argv(test: tuple[str, ...], shell: tuple[str, ...]) -> tuple[str, ...]:
     if kind == "CMD-SHELL" and len(rest) == 1:
         return (*shell, rest[0])
     raise Invalid(
-        f'healthcheck.test: want ["CMD", ...], ["CMD-SHELL", command] or ["NONE"], not {list(test)!r}'
+        f'healthcheck.test must be ["CMD", ...], ["CMD-SHELL", command] or ["NONE"], not {list(test)!r}'
     )
 
 

@@ -1,4 +1,6 @@
-"""Pure functions for `docker run --link`: the host names and variables that point to a linked container."""
+"""Pure functions for `docker run --link`: the host names and environment variables that point to a linked
+container.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ def alias_of(link: str) -> str:
 
 
 def address(mine: Task, other: Task) -> str:
-    """Return the address of `other` on a network that both tasks share, or "" if there is none."""
+    """Return the address of the task `other` on a network that it shares with the task `mine`, or "" if they
+    share none.
+    """
     networks = {each.network_id for each in mine.networks}
     shared = [each for each in other.networks if each.network_id in networks]
     return next((text.partition("/")[0] for each in shared for text in each.addresses), "")

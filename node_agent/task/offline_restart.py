@@ -14,8 +14,9 @@ from pyswarm.objects import Task, TaskState
 from pyswarm.status import restarts
 
 SHORTEST_WAIT = 5.0
-"""Minimum seconds to wait for the managers, even if the restart delay is shorter. This outlasts a leader election and
-an agent's first registration."""
+"""Minimum seconds to wait for the managers before restarting a container locally, even if the restart delay
+is shorter. It is longer than a leader election and an agent's first registration take.
+"""
 
 
 def restart_delay(task: Task, state: TaskState, crashes: int) -> float | None:
@@ -35,11 +36,16 @@ def restart_delay(task: Task, state: TaskState, crashes: int) -> float | None:
 
 
 class ManagerLink:
-    """Tells supervisors whether the managers can take over a container that has exited."""
+    """Tracks whether a manager is reachable, so that a supervisor can decide whether to restart an exited
+    container itself.
+    """
 
     def __init__(self, heartbeat: Callable[[], Awaitable[bool]], fenced: Callable[[str], bool]) -> None:
-        """`heartbeat` returns whether a manager answers now. `fenced` returns whether a task must stay stopped, because
-        its volume may have failed over to another node."""
+        """Create the link. `heartbeat` returns whether a manager answers now.
+
+        `fenced` returns whether a task must stay stopped, because its volume may have failed over to another
+        node.
+        """
         self._heartbeat = heartbeat
         self._fenced = fenced
         self._heard = asyncio.Event()
@@ -50,7 +56,10 @@ class ManagerLink:
         self._heard = asyncio.Event()
 
     async def may_restart(self, task_id: str, delay: float) -> bool:
-        """Return True after `delay` if no manager has answered and the task is not fenced; False as soon as one has."""
+        """Wait `delay` seconds, and return whether the node should restart the task's container itself.
+
+        Returns False as soon as a manager answers, or if the task may have failed over to another node.
+        """
         heard = self._heard
         if await self._heartbeat() or await within(max(delay, SHORTEST_WAIT), heard.wait()):
             return False

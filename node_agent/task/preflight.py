@@ -1,6 +1,8 @@
-"""Checks that a running task's successor could start on this node, without taking anything that the running task holds.
+"""Preflight checks: tests whether a running task's replacement could start on this node, before the running
+task is stopped.
 
-The managers request this for a successor that fits only in its predecessor's place (`manager.orchestrator.preflight`).
+The check uses no resources that the running task holds. The managers request it when the replacement can only
+be placed where its predecessor runs (`manager.orchestrator.preflight`).
 """
 
 from __future__ import annotations
@@ -21,13 +23,17 @@ _log = logging.getLogger(__name__)
 
 
 async def run(context: NodeContext, successor: Task, report: Callable[[PreflightResult], None]) -> None:
-    """Pull the successor's images, check its settings and bind mounts, and report the result."""
+    """Pull the images of the replacement task `successor`, check its settings and bind mounts, and report the
+    result.
+    """
     try:
         error = await _check(context, successor)
     except PyswarmError as refusal:
         error = reason(external.start_error(str(refusal)), detail=refusal)
     except Exception as crash:  # any error fails only this successor
-        _log.exception("task %s: preflight failed", successor.id)
+        _log.exception(
+            "task %s: the check whether it could start (preflight) failed unexpectedly", successor.id
+        )
         error = reason(Code.AGENT_ERROR, step="preflight", detail=repr(crash))
     report(PreflightResult(task_id=successor.id, error=error))
 

@@ -110,8 +110,11 @@ class Preparation:
         )
 
     def _named_like(self, task: Task) -> Task:
-        """Return the task that determines the host name. With a shared network it is the owner, to match
-        /etc/hostname."""
+        """Return the task whose settings determine this container's host name.
+
+        A container that shares another task's network namespace takes that task's host name, to match the
+        shared /etc/hostname.
+        """
         return self.lender.task if self.lender is not None and not task.spec.container.hostname else task
 
     async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
@@ -188,4 +191,4 @@ def refuse_unsupported(spec: ContainerSpec) -> None:
     if spec.storage_opt:
         raise Invalid("storage_opt is not supported: the writable layer has no size limit")
     if spec.isolation not in ("", "default"):
-        raise Invalid(f"isolation: {spec.isolation} exists on Windows only")
+        raise Invalid(f"isolation: {spec.isolation} is supported only on Windows")

@@ -33,7 +33,9 @@ class Remembered:
     image_ids: tuple[str, ...] = ()
     """The id of the task's image, followed by those of images mounted as volumes."""
     untouched: bool = False
-    """The previous agent took no step for this task, so its status dates from before the last boot."""
+    """Whether the previous agent did nothing with this task, so that its status dates from before the last
+    boot.
+    """
 
 
 def _read(path: Path, cls: type[_T]) -> _T | None:
@@ -46,7 +48,7 @@ def _read(path: Path, cls: type[_T]) -> _T | None:
     try:
         return wire.from_bytes(cls, data)
     except Exception:  # protobuf raises its own DecodeError, and ValueError for bad text
-        _log.warning("%s is damaged and ignored", path)
+        _log.warning("the task record %s is damaged and is ignored", path)
         return None
 
 
@@ -69,7 +71,10 @@ def _write(path: str, data: bytes) -> None:
 
 
 class Records:
-    """One agent's record files. Saving never raises: a failed write is logged and retried by `catch_up`."""
+    """Stores the agent's records of its tasks in files.
+
+    Saving never raises: a failed write is logged and retried by `catch_up`.
+    """
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths

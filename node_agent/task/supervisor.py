@@ -37,7 +37,7 @@ DEFAULT_GRACE = 10.0
 _BUSY_PAUSE = 0.01
 """Initial interval, in seconds, for checking whether a stopping task still has clients."""
 STOP_PER_SPEC = Stopping()
-"""No overrides: stop the container as its spec specifies."""
+"""The stop options without overrides: the container is stopped as its spec specifies."""
 _SLOW_PULL = 0.3
 """Seconds after which a task that is waiting for its image reports the pull in its status."""
 
@@ -67,14 +67,16 @@ class Supervisor:
         image_ids: tuple[str, ...] = (),
         image: ImageConfig | None = None,
     ) -> None:
-        """`lost`: the task started before this machine (or its tmpfs) went down, and will not run again. `clean`: its
-        container and namespace are gone. `reported`: its terminal status was reported to the managers."""
+        """Create the supervisor. `lost` means that the task started before this machine (or its tmpfs) went
+        down, and will not run again. `clean` means that its container and network namespace are gone.
+        `reported` means that its terminal status was reported to the managers.
+        """
         self.task = task
         self.status = status
         self.container: lifecycle.Container = container
         self.desired = task.desired_state
         self.removed = False
-        """The task is not assigned any more."""
+        """Whether the managers have removed the task from this node's assignments."""
         self.reported = reported
         self.image_ids = image_ids
         """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
@@ -94,7 +96,7 @@ class Supervisor:
         self._preparation = Preparation(context)
         self._lost = lost
         self._taken_down = clean
-        """Whether container and namespace are gone."""
+        """Whether the container and its network namespace have been removed."""
         self.image = image
         """The task's image; None until it is known."""
         self._launch: Launch | None = None
@@ -143,13 +145,15 @@ class Supervisor:
         return self.container == "started" and not self.stopping and not terminal(self.status.state)
 
     def notice(self) -> None:
-        """Signal that the desired state may have changed."""
+        """Wake the supervisor, because the task's desired state may have changed."""
         self._changed.set()
         if self.stopping and self._work is not None:
             self._work.cancel()
 
     def report_preflight(self, result: PreflightResult) -> None:
-        """Report the preflight of the task's successor as part of this task's status."""
+        """Add to this task's status the result of checking whether its replacement task could start (the
+        preflight).
+        """
         if not terminal(self.status.state):
             self._set(self.status.state, preflight=result)
 
@@ -175,7 +179,13 @@ class Supervisor:
 
         For a started container the step is retried after a pause. A task that has not started fails, so that it can be
         scheduled on another node."""
-        _log.warning("task %s: %s: the node ran out of a resource: %s", self.id, step.value, error)
+        _log.warning(
+            "task %s: step %s failed because the node ran out of file descriptors, processes, memory or "
+            "disk space: %s",
+            self.id,
+            step.value,
+            error,
+        )
         if self.container == "started":
             await asyncio.sleep(self._options.lack_pause)
         else:
@@ -212,10 +222,11 @@ class Supervisor:
             step.result()
 
     def _set(self, state: TaskState, **changes: Any) -> None:
-        """Update, save and report the status. The state never goes backwards.
+        """Update, save and report the task's status. The state never goes backwards.
 
-        A terminal status is only saved here, before the container that holds the exit code is removed. `_clean` reports
-        it once the container, namespace and ports are gone."""
+        A terminal status is saved but not yet reported, and is saved before the container that holds the exit
+        code is removed. `_clean` reports it once the container, namespace and ports are gone.
+        """
         goes_on = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
         since = self.status.timestamp if goes_on else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)
@@ -301,7 +312,8 @@ class Supervisor:
             except Conflict as error:
                 raise _Failed(reason(Code.PORT_IN_USE, detail=error)) from error
             pid = await self._runtime.create(self._others_joined())
-            # Start without releasing the slot; otherwise the task would queue behind the creation of all the others.
+            # Start the container without releasing the start semaphore; otherwise the task would queue behind
+            # the creation of all the other containers.
             started_at = None if self.task.spec.container.attach_first else await self._let_run()
         if started_at is None:
             await self._attached()
@@ -341,7 +353,7 @@ class Supervisor:
         except TimeoutError:
             waited = f"{self._options.attach_timeout:.0f} seconds"
             raise Unavailable(
-                f"no client attached to the container within {waited}: it was not started"
+                f"the container was not started, because no client attached to it within {waited}"
             ) from None
 
     def _health_policy(self) -> HealthPolicy | None:
@@ -393,7 +405,7 @@ class Supervisor:
 
     async def _thaw(self) -> None:
         if self.status.paused:
-            await attempt("unpause it", self.id, self.pause(False))
+            await attempt("unpause the container", self.id, self.pause(False))
 
     async def restart(self, how: Stopping = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
@@ -505,7 +517,9 @@ class Supervisor:
         )
 
     async def _kept(self) -> Reason:
-        """Run `_keep`, but return early if the container whose network this task shares exits and leaves it offline."""
+        """Run the container's hooks and health checks (`_keep`), but return early if the container whose
+        network namespace it shares exits, which leaves it without a network.
+        """
         mode = self.task.spec.container.network_mode
         if not mode.startswith(JOINING) or not standalone.stops_with_network_owner(self.task):
             return await self._keep()
@@ -623,14 +637,14 @@ class Supervisor:
         except NotFound:
             pass
         except PyswarmError as error:
-            _log.warning("task %s: cannot send %s: %s", self.id, signal, error)
+            _log.warning("task %s: cannot send signal %s: %s", self.id, signal, error)
 
     async def _take_down(self) -> None:
         """Remove the container and its namespace, which frees its host ports and addresses. The replacement task may
         need them, so this happens before the terminal status is reported."""
         await asyncio.gather(
             self._insist("delete the container", lambda: self._runtime.delete(self.id)),
-            self._insist("drop the namespace", lambda: self._network.detach(self.id)),
+            self._insist("delete its network namespace", lambda: self._network.detach(self.id)),
         )
 
     async def _insist(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -638,7 +652,7 @@ class Supervisor:
         while True:
             try:
                 return await work()
-            except Exception as error:  # as in `attempt`
+            except Exception as error:  # only log the error, as `attempt` does
                 if not lacking(error):
                     return _log.exception("task %s: cannot %s", self.id, what)
                 _log.warning("task %s: cannot %s yet: %s", self.id, what, error)
@@ -670,7 +684,8 @@ class Supervisor:
         await attempt("release its storage", self.id, self._storage.release(self.id, keep_layer=False))
         self._launch = None
         self.image = None
-        if not standalone.is_standalone(self.task):  # whose writable layer remains and still needs the image
+        # A standalone container's writable layer remains, and still needs the image.
+        if not standalone.is_standalone(self.task):
             self.image_ids = ()
 
 

@@ -28,11 +28,15 @@ from pyswarm.specs import KEEP
 from pyswarm.status.backups import choose_backup
 
 _SERIES = "pyswarm:series="
-"""Prefix of the tag that names a backup's series. No volume name contains a colon."""
+"""Prefix of the restic tag that identifies a backup's series: the backups of one volume, as opposed to an
+earlier volume of the same name. No volume name contains a colon.
+"""
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _PROVISIONAL = "pyswarm:provisional"
-"""Tag of a backup that `latest` skips: it is of a new volume, whose older backups may still need to be restored."""
+"""The restic tag of a backup that a restore of `latest` skips. Such a backup is of a newly created volume,
+and the backups of an earlier volume with that name may still need to be restored.
+"""
 _CONTENT = r"""
 cd "$1"
 {
@@ -40,33 +44,41 @@ cd "$1"
     find . -type f -print0 | sort -z --buffer-size=32M | xargs -0 -r b2sum -z
 } | b2sum --length=128
 """
-"""Prints a checksum of all names, types, owners, modes, link targets and file contents."""
+"""A script that prints a checksum of all names, types, owners, modes, link targets and file contents in a
+directory.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupJob:
-    """One volume's part in a backup."""
+    """The settings for backing up one volume of a group that is backed up together."""
 
     repository: Repository
     data: Path
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     provisional: bool = False
-    """The backup does not become the `latest` if another series has backups under the volume's name."""
+    """Whether a restore of `latest` should skip this backup, if an earlier volume of the same name has
+    backups in the repository.
+    """
 
 
 class VolumeBackups:
     """Creates, verifies and restores volume backups from this node."""
 
     def __init__(self, root: Path, trash: Trash | None = None) -> None:
-        """`root` is the directory of the node's volumes."""
+        """Create the backup service. `root` is the directory of the node's volumes."""
         self._root = root
         self._trash = trash
 
     async def save(self, jobs: Sequence[BackupJob], still: Still) -> Sequence[str]:
-        """Back up the volumes from one snapshot, and return the backup ids. Their shared timestamp links them."""
+        """Back up the volumes from one snapshot, and return the backup ids.
+
+        The backups get the same timestamp, which identifies them as a group.
+        """
         async with self._scratch(len(jobs)) as directories:
             for job, directory in zip(jobs, directories, strict=True):
-                await self._prepare(job.repository, directory)  # fail before the freeze if it is unreachable
+                # Fail before pausing containers if the repository is unreachable.
+                await self._prepare(job.repository, directory)
             await self._mirror([(job.data, each) for job, each in zip(jobs, directories, strict=True)], still)
             moment = datetime.now(UTC)
             return [
@@ -100,7 +112,10 @@ class VolumeBackups:
         return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
 
     async def prune(self, job: BackupJob) -> None:
-        """Apply `keep` to the volume's own series."""
+        """Delete the volume's old backups according to its `keep` policy.
+
+        Backups of an earlier volume with the same name are not touched.
+        """
         if spans := [f"--keep-{span}={job.keep[span]}" for span in KEEP if span in job.keep]:
             chosen = (*_own_series(job.repository), "--group-by", "host")
             await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
@@ -117,7 +132,11 @@ class VolumeBackups:
                         yield name, piece
 
     async def load(self, repository: Repository, snapshot: str, target: Path) -> str:
-        """Restore a backup, or the `latest`, to `target` and return its series. Raises NotFound when there is none."""
+        """Restore the backup `snapshot`, which may be `latest`, to the directory `target`.
+
+        Returns the backup's series, which identifies the volume that it was made from. Raises NotFound if
+        there is no such backup.
+        """
         async with self._restored(repository, snapshot) as (backup, tree, _):
             await asyncio.to_thread(remove_tree, target)
             target.parent.mkdir(parents=True, exist_ok=True)
@@ -129,7 +148,9 @@ class VolumeBackups:
         Invalid if it cannot be restored or differs."""
         async with self._restored(repository, snapshot) as (backup, tree, size):
             if backup["checksum"] and backup["checksum"] != await _checksum(tree):
-                raise Invalid(f"backup {backup['id'][:8]} restores different content than the volume had")
+                raise Invalid(
+                    f"backup {backup['id'][:8]} is damaged: it restores different content than the volume had"
+                )
         return {"backup": backup, "size": size}
 
     @asynccontextmanager
@@ -145,11 +166,13 @@ class VolumeBackups:
                 repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
             )
             if not (directory / MIRROR).is_dir():
-                raise NotFound(f"volume {repository.volume}: backup {snapshot!r} does not contain it")
+                raise NotFound(f"backup {snapshot!r} does not contain volume {repository.volume}")
             yield backup, directory / MIRROR, size
 
     async def list(self, repository: Repository) -> Sequence[Backup]:
-        """Return the backups under the volume's name, of any series, oldest first."""
+        """Return all backups under the volume's name, oldest first, including those of earlier volumes with
+        that name.
+        """
         chosen = ("--host", "pyswarm", "--tag", repository.volume)
         output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
         snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
@@ -157,7 +180,10 @@ class VolumeBackups:
 
     @asynccontextmanager
     async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
-        """Create directories on the volumes' file system. A new agent removes those that a crash leaves."""
+        """Provide `count` temporary directories on the volumes' file system.
+
+        If the agent crashes, the next agent removes them.
+        """
         async with AsyncExitStack() as stack:
             directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
             for directory in directories:
@@ -179,7 +205,9 @@ class VolumeBackups:
 
 
 def is_missing(error: Invalid) -> bool:
-    """Return whether restic found no repository. Its exit code for that differs between releases."""
+    """Return whether restic's error says that the repository does not exist. restic's exit code for this
+    differs between releases.
+    """
     return "Is there a repository" in str(error)
 
 

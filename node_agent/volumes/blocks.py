@@ -31,7 +31,9 @@ from typing import Any, BinaryIO
 
 BLOCK = 4096
 FAILED, DIVERGED = 2, 3
-"""Exit codes. DIVERGED: the receiver does not have the file that a patch was made for."""
+"""The program's exit codes. DIVERGED means that the receiver does not have the file that the changed blocks
+belong to.
+"""
 FICLONE = 0x40049409
 """See ioctl_ficlone(2)."""
 
@@ -45,14 +47,16 @@ Attributes = dict[str, Any]  # Any: JSON
 
 
 class Diverged(Exception):
-    """The receiver's file is not the one that the manifest describes."""
+    """The receiver's copy of a file is not the version that the sender's block hashes describe."""
 
 
 # ------------------------------------------------------------------------------------------------ the sender
 
 
 def pack(source: Path, work: Path, manifests: Path, out: BinaryIO) -> None:
-    """Write the records for the files in `work/large` and update their manifests."""
+    """Write the changed blocks of the files listed in `work/large` to `out`, and update the files' lists of
+    block hashes in `manifests`.
+    """
     manifests.mkdir(exist_ok=True)
     if known := {entry.name for entry in manifests.iterdir()}:
         for replaced in (work / "gone", work / "names"):  # the receiver removes these, or tar replaces them
@@ -127,7 +131,9 @@ def clone(source: Path, names: Path, target: Path) -> None:
 
 
 def apply(target: Path, reserve: int, stream: int) -> None:
-    """Apply the records of `pack`, leaving `reserve` bytes free. Nothing after the last record is read."""
+    """Patch the files below `target` with the changed blocks that `pack` wrote to `stream`, leaving `reserve`
+    bytes free on the disk. Nothing after the last block record is read.
+    """
     require_space = partial(_require_space, target, reserve)
     while (record := _get(stream))[0] != _END:
         kind, payload = record
@@ -196,7 +202,7 @@ def _read_exactly(stream: int, count: int) -> bytes:
     parts: list[bytes] = []
     while count:
         if not (part := os.read(stream, count)):
-            raise OSError(errno.EPIPE, "the transfer ended early")
+            raise OSError(errno.EPIPE, "the volume transfer ended before all data had arrived")
         parts.append(part)
         count -= len(part)
     return b"".join(parts)
@@ -255,7 +261,9 @@ def _blocks_in(size: int) -> int:
 
 
 def _chunks(file: int, size: int) -> Iterator[tuple[int, int, bool]]:
-    """Cover a file with block-aligned ranges: start, end, and whether the range has data or is a hole."""
+    """Split a sparse file into block-aligned ranges, and yield each range's start, end, and whether it has
+    data or is a hole.
+    """
     start = 0
     while start < size:
         end = _seek(file, start, os.SEEK_DATA, size) // BLOCK * BLOCK
@@ -318,8 +326,11 @@ def _directory(root: Path, name: bytes, *, create: bool = False) -> Generator[in
 
 @contextmanager
 def _opened(root: Path, name: bytes, flags: int = os.O_RDONLY) -> Generator[int | None]:
-    """Open a regular file; None if the name is gone or is something else now. O_PATH keeps a device from being
-    opened."""
+    """Open a regular file below `root`.
+
+    Returns None if it no longer exists or is no longer a regular file. O_PATH is used first, so that a device
+    is never opened.
+    """
     parent, _, base = name.rpartition(b"/")
     try:
         with _directory(root, parent) as directory:
@@ -415,9 +426,10 @@ def main(arguments: Sequence[str]) -> int:
                 return 0
             case _:
                 raise ValueError(f"unknown arguments: {arguments}")
-        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and the command would inherit that
+        # Python ignores SIGPIPE, and the command would inherit that.
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         os.execvp(command[0], command)
-    except Exception as error:  # a traceback would exit with 1, which from tar means success
+    except Exception as error:  # a traceback would exit with 1, which the caller accepts as success from tar
         sys.stderr.write(f"{error.strerror if isinstance(error, OSError) else error}\n")
         return DIVERGED if isinstance(error, Diverged) else FAILED
 

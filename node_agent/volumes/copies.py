@@ -20,7 +20,9 @@ SIZE_AGE = 10.0
 """Seconds for which a measured size is cached."""
 WRITER = "writer.json"
 RECEIVED, COPIED = "received", "copied"
-"""See `node_agent.volumes.moves`."""
+"""Names of the files next to a volume's data that record its last complete transfer and its snapshot time.
+See `node_agent.volumes.moves`.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,14 +33,15 @@ class Writer:
     """The task's name, such as `shop_db.1`."""
     task_id: str = ""
     at: float = 0.0
-    """When the task mounted the volume; after it has stopped, when it released the volume."""
+    """The time when the task mounted the volume or, once the task has stopped, when it released the volume.
+    """
 
 
 class VolumeCopies:
     """Tracks the size, last writer and replica time of each volume on this node."""
 
     def __init__(self, root: Path, clock: Clock) -> None:
-        """`root` is the directory of the node's volumes."""
+        """Create the tracker. `root` is the directory of the node's volumes."""
         self._root = root
         self._clock = clock
         self._sizes: dict[str, tuple[float, int]] = {}

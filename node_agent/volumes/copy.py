@@ -36,18 +36,23 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict
 
 Piece = tuple[str, bytes]
-"""A chunk of a transfer: the part that it belongs to (GONE or TAR), and its bytes."""
+"""A chunk of a volume transfer: the name of the part that it belongs to (GONE or TAR), and its bytes."""
 GONE = "gone"
-"""The part that lists the NUL-terminated names to remove. It is sent first."""
+"""The name of the transfer's first part, which lists the NUL-terminated names of the files to remove."""
 TAR = "tar"
 MIRROR = "volume"
 CHUNK = 256 * 1024
 MOST_KNOWN = 8
-"""Number of passes that a sender remembers."""
+"""Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers.
+"""
 SMALL_STAGE = 1 << 20
-"""Bytes that a snapshot may stage even on a nearly full disk, which needs its replica most."""
+"""Bytes of temporary space that a snapshot may use even on a nearly full disk, where a replica on another
+node is needed most.
+"""
 Still = Callable[[], AbstractAsyncContextManager[None]]
-"""Returns a context manager that prevents all writes to the volume for the duration of the block."""
+"""A function that returns a context manager, which prevents all writes to the volume for the duration of the
+block.
+"""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""
@@ -80,14 +85,18 @@ if [ -n "$blocks" ] && [ -s all-large ]; then
     mv small names
 fi
 """
-"""Lists the volume and writes the name files of a `Pass`. A pass sends only listed files; otherwise no later list would
-show their deletion. Each name is sent with its directory, to keep the directory's times correct, and with its other
-hard links, which tar would otherwise split into separate files."""
+"""A script that lists the volume and writes the lists of file names for one transfer (`Pass`). Only listed
+files are sent; otherwise no later list would show their deletion. Each name is sent with its directory, to
+keep the directory's times correct, and with its other hard links, which tar would otherwise split into
+separate files.
+"""
 _DIGEST = rf"""
 find "$1" -xdev ! -type s \( -type d -printf 'd %m %U %G %T@ %P\0' -o -printf '%y %m %U %G %s %T@ %n %l %P\0' \) |
     {_SORT} | sha256sum
 """
-"""Prints a digest of all file metadata. Directory sizes are left out, because they depend on the file system."""
+"""A script that prints a digest of all file metadata in a directory. Directory sizes are left out, because
+they depend on the file system.
+"""
 _WITHOUT_INODES = rf"""sed -zE '
     s/^[0-9]+ d ([0-9]+ [0-9]+ [0-9]+) [0-9]+ ([^ ]+) [^ ]+ /d \1 \2 /; t
     s/^[0-9]+ (. [0-9]+ [0-9]+ [0-9]+ [0-9]+ [^ ]+) [^ ]+ /\1 /' | {_SORT} | sha256sum
@@ -115,18 +124,23 @@ _UNREAD = re.compile(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pass:
-    """The changes that one transfer sends."""
+    """One transfer of a volume to another node: all files the first time, and afterwards the changes since
+    the previous pass.
+    """
 
     source: Path
-    """The tree to read: the volume, or the clones of a snapshot."""
+    """The directory to read: the volume itself, or a snapshot's reflinked copy of it."""
     work: Path
     """A directory with files of NUL-terminated names: `gone` are removed, `names` go through tar, `large` are sent as
     blocks, and `directories` lose their extended attributes before tar sets them again."""
     whole: bool
     manifests: Path | None = None
-    """The block hashes of what the receiver has. None: the stream is only a tar archive."""
+    """The directory with the block hashes of the receiver's large files. If None, the transfer is only a tar
+    archive.
+    """
     staged: Path | None = None
-    """The end of the stream, written while the containers are paused."""
+    """A file with the last part of the transfer's stream, which was written while the containers were paused.
+    """
     began: int | None = None
     """Files changed after this time (in nanoseconds) are sent again by the next pass. None if the source is frozen."""
 
@@ -137,7 +151,7 @@ class Pass:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PassRequest:
-    """One volume's part in a `snapshot`."""
+    """The request to transfer one volume as part of a snapshot of several volumes."""
 
     sender: VolumeSender
     number: str
@@ -146,8 +160,10 @@ class PassRequest:
 
 @asynccontextmanager
 async def snapshot(requests: Sequence[PassRequest], still: Still) -> AsyncGenerator[Sequence[Pass]]:
-    """Stage each volume's changes while their containers are paused once. The staged data are removed when the block is
-    left."""
+    """Pause the volumes' containers once, and copy each volume's changes to a staging area on the local disk.
+
+    The staged data is removed when the block is left.
+    """
     async with AsyncExitStack() as stack:
         begun = [
             await stack.enter_async_context(each.sender.begin(each.number, each.since)) for each in requests
@@ -165,19 +181,24 @@ class VolumeSender:
     """The sending end of a volume transfer."""
 
     def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
-        """`data` is the volume's content. `notes` is a directory on the same file system for records of past passes."""
+        """Create the sender. `data` is the directory with the volume's content.
+
+        `notes` is a directory on the same file system for records of past transfers.
+        """
         self._data = data
         self._notes = notes
         self._blocks = blocks
 
     def knows(self, number: str) -> bool:
-        """Return whether an incremental pass can be based on the pass `number`."""
+        """Return whether the sender still has the file list of the transfer `number`, so that an incremental
+        transfer can be based on it.
+        """
         return bool(number) and self.list_of(number).exists()
 
     async def send(
         self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Piece]:
-        """Yield the pass `number` in chunks; see `making`."""
+        """Prepare the transfer `number` and yield its data in chunks. See `making` for the arguments."""
         async with (
             self.making(number, since, still, in_use=in_use) as made,
             aclosing(self.pieces(made)) as pieces,
@@ -189,9 +210,13 @@ class VolumeSender:
     async def making(
         self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
-        """Prepare the pass `number`: everything, or the changes since the start of the pass `since`; a snapshot with
-        `still`. The caller sends it inside the block. `in_use`: a container may write meanwhile. Raises Conflict when
-        `since` is unknown, and Invalid when a file cannot be read."""
+        """Prepare the transfer `number`, which the caller then sends inside the block.
+
+        It contains all files, or only the changes since the start of the earlier transfer `since`. With
+        `still`, the containers are paused for a consistent snapshot. `in_use` means that a container may
+        write to the volume meanwhile. Raises Conflict when `since` is unknown, and Invalid when a file cannot
+        be read.
+        """
         if still is not None:
             async with snapshot([PassRequest(sender=self, number=number, since=since)], still) as (made,):
                 yield made
@@ -202,7 +227,9 @@ class VolumeSender:
 
     @asynccontextmanager
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
-        """Do the part of a transfer that needs no paused containers, and always clean up afterwards."""
+        """Start a transfer with the steps that can run before the containers are paused, and clean up when
+        the block is left.
+        """
         if since and not self.knows(since):
             raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
         self._notes.mkdir(mode=0o700, exist_ok=True)
@@ -232,7 +259,10 @@ class VolumeSender:
         )
 
     async def stage(self, made: Pass, *, reflinks: bool) -> Pass:
-        """Store the scanned changes, so that containers may write again. Raises Invalid rather than fill the disk."""
+        """Copy the changed files to the staging area, so that the paused containers can resume.
+
+        Raises Invalid if that would fill the disk.
+        """
         staged, clones = made.work / "staged", made.work / "clones"
         cloned = reflinks and made.manifests is not None
         if cloned:
@@ -246,7 +276,7 @@ class VolumeSender:
         return replace(made, source=clones, staged=staged, manifests=made.manifests if cloned else None)
 
     async def pieces(self, made: Pass) -> AsyncGenerator[Piece]:
-        """Yield a prepared pass."""
+        """Yield the data of a prepared transfer in chunks."""
         if made.gone is not None:
             async for data in _read(made.gone):
                 yield GONE, data
@@ -256,7 +286,7 @@ class VolumeSender:
 
     async def _stream(self, made: Pass) -> AsyncGenerator[bytes]:
         async with self._packing(made) as process:
-            assert process.stdout is not None, "it has a pipe"
+            assert process.stdout is not None, "stdout is a pipe"
             while data := await process.stdout.read(CHUNK):
                 yield data
 
@@ -278,22 +308,25 @@ class VolumeSender:
                 path.unlink(missing_ok=True)
 
     def _tidy(self, number: str) -> None:
-        """Delete the files of an earlier attempt at this pass, and of the oldest passes, which no receiver followed
-        up."""
+        """Delete the files of an earlier attempt at the transfer `number`, and of the oldest transfers, on
+        which no receiver has built.
+        """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
         for each in (number, *(path.stem for path in known[:-MOST_KNOWN])):
             self._drop(each)
 
     def list_of(self, number: str) -> Path:
-        """Return the path of the list of all files at the start of the pass."""
+        """Return the path of the file that lists the volume's files at the start of the transfer `number`."""
         return self._notes / f"{number}.list"
 
     @asynccontextmanager
     async def _packing(
         self, made: Pass, to: Stream | None = None
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
-        """Run the subprocesses that write the pass's stream. A file that changes meanwhile is not an error, but an
-        unreadable file is."""
+        """Run the subprocesses that write a transfer's stream.
+
+        A file that changes meanwhile is not an error, but an unreadable file is.
+        """
         blocks = block_program("pack", made.source, made.work, made.manifests) if made.manifests else ()
         if made.staged is not None:
             async with running((*blocks, "cat", str(made.staged)), asyncio.subprocess.DEVNULL, to) as cat:
@@ -320,7 +353,9 @@ async def clone_large_files(made: Pass, target: Path) -> None:
 
 
 def _unread(made: Pass, line: bytes) -> str:
-    """Return an error message if tar's line reports an unreadable file that the next pass will not resend, else ""."""
+    """Return an error message if a line of tar's output reports an unreadable file that the next transfer
+    will not send again, and "" otherwise.
+    """
     if not (found := _UNREAD.fullmatch(line)):
         return ""
     name, why = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
@@ -340,7 +375,10 @@ class VolumeReceiver:
     """The receiving end of a volume transfer."""
 
     def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
-        """`data` is the directory that receives the copy. `blocks` must match the sender's setting."""
+        """Create the receiver. `data` is the directory that receives the copy.
+
+        `blocks` enables block-level transfer of large files, and must match the sender's setting.
+        """
         self._data = data
         self._blocks = blocks
         self._notes = notes
@@ -348,11 +386,14 @@ class VolumeReceiver:
         """The file that lists the names deleted on the sender."""
 
     async def receive(self, pieces: AsyncIterator[Piece], *, whole: bool) -> None:
-        """Apply a pass; a `whole` pass empties the directory first. Raises Invalid with tar's error, such as a full
-        disk, after which the transfer must restart with a whole pass."""
+        """Apply an incoming transfer to the data directory.
+
+        A full transfer (`whole`) empties the directory first. Raises Invalid with tar's error, such as a full
+        disk, after which a full transfer is needed.
+        """
         await self.prepare(whole=whole)
         async with self._extracting() as tar:
-            assert tar.stdin is not None, "it has a pipe"
+            assert tar.stdin is not None, "stdin is a pipe"
             # Tar has failed; `ended` raises its error
             with suppress(ConnectionError), self.gone.open("wb") as names:
                 async for kind, data in pieces:
@@ -380,7 +421,7 @@ class VolumeReceiver:
         return jailed(self._data, self._notes, *_EXTRACT, stdin=stdin, after=blocks)
 
     async def prepare(self, *, whole: bool) -> None:
-        """Create the directories. For a whole pass, also empty the data directory."""
+        """Create the receiver's directories. For a full transfer (`whole`), also empty the data directory."""
         self._notes.mkdir(mode=0o700, exist_ok=True)
         self._data.mkdir(mode=0o700, exist_ok=True)
         if whole:
@@ -393,7 +434,7 @@ class VolumeReceiver:
         await flush(self._data)
 
     async def remove(self) -> None:
-        """Remove the files listed in `gone`."""
+        """Delete the files that the sender has listed as removed."""
         if self.gone.stat().st_size:
             with self.gone.open("rb") as file:
                 remove = ("xargs", "--null", "rm", "-rf", "--")
@@ -408,16 +449,21 @@ async def _read(file: Path) -> AsyncGenerator[bytes]:
 
 
 async def clone_links(source: Path, target: Path) -> None:
-    """Copy a tree using hard links. An incoming pass replaces files instead of modifying them, so `source` is never
-    changed."""
+    """Copy a directory tree using hard links.
+
+    An incoming transfer replaces files instead of modifying them, so `source` is never changed.
+    """
     await asyncio.to_thread(remove_tree, target)
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
 
 
 async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
-    """Copy each volume's data to `<directory>/volume`, all from one snapshot. `volumes` has pairs of the data and an
-    empty directory on the same file system. A first pass runs before the freeze, so that the freeze covers only
-    changes."""
+    """Make a local copy of each volume from one consistent snapshot.
+
+    `volumes` holds pairs of a volume's data directory and an empty directory on the same file system; the
+    copy goes to `<directory>/volume`. Most data is copied before the containers are paused, so that the pause
+    covers only the last changes.
+    """
     senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
     for sender, (_, directory) in zip(senders, volumes, strict=True):
         async with sender.making("1") as made:
@@ -449,9 +495,12 @@ async def flush(directory: Path) -> None:
 
 
 async def digest(data: Path, *, links: bool = True) -> str:
-    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing copies.
+    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing
+    copies of a volume.
 
-    Without `links`, it covers only the fields in a pass's list, and can be compared with `digest_of_list`."""
+    Without `links`, it covers only the fields in a transfer's file list, and can be compared with
+    `digest_of_list`.
+    """
     return (await shell(_DIGEST if links else _DIGEST_UNLINKED, data)).split()[0].decode()
 
 

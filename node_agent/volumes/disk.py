@@ -26,7 +26,9 @@ def reserve(directory: Path) -> int:
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:
-    """Raise Invalid unless `need` bytes can be written without touching the reserve."""
+    """Raise Invalid unless `need` bytes can be written without using the free space that is reserved for
+    services.
+    """
     disk = os.statvfs(directory)
     free, reserved = disk.f_bavail * disk.f_frsize, reserve(directory)
     if need > free - reserved:
@@ -37,7 +39,10 @@ def require_space(directory: Path, need: int, purpose: str) -> None:
 
 
 async def make_space(directory: Path, need: int, purpose: str, trash: Trash | None) -> None:
-    """Like `require_space`, but first delete trash if that frees enough space."""
+    """Make sure that `need` bytes can be written, deleting volumes from the trash if that frees enough space.
+
+    Raises Invalid otherwise.
+    """
     disk = os.statvfs(directory)
     short = need + reserve(directory) - disk.f_bavail * disk.f_frsize
     if short > 0 and trash is not None:

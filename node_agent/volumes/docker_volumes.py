@@ -1,7 +1,9 @@
-"""Copies volumes between this node and the Docker daemon on its machine, in the passes of `node_agent.volumes.copy`.
+"""Copies volumes between pyswarm and the Docker daemon on the same machine, for `pyswarm migrate`.
 
-Nothing here deletes or overwrites the files of a Docker volume. On the way back, the data is copied into a new *spare*
-volume, and the two exchange their directories, so that the spare one keeps what Docker had."""
+The copies are incremental (see `node_agent.volumes.copy`). Nothing here deletes or overwrites the files of a
+Docker volume. When migrating back, the data is copied into a new *spare* Docker volume, and the two volumes
+exchange their directories, so that the spare one keeps Docker's original data.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +26,19 @@ from pyswarm.remote import dockerd
 
 class DockerVolumes:
     def __init__(self, root: Path, storage: Storage) -> None:
-        """`root` is the directory of the node's volumes."""
+        """Create the copier. `root` is the directory of the node's volumes."""
         self._root = root
         self._storage = storage
         self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
-        """One lock per Docker volume, so that an interrupted pass has ended before the next begins."""
+        """One lock per Docker volume, so that an interrupted transfer has finished before the next one
+        begins.
+        """
 
     async def copy_in(self, asked: ask.ImportDockerVolume) -> ask.Nothing:
-        """See `ImportDockerVolume`."""
+        """Copy a Docker volume, in full or incrementally, next to this node's volume of the given name.
+
+        Docker's volume is only read.
+        """
         moves = self._storage.moves
         async with self._turns[asked.docker_name]:
             source = await _directory(asked.socket, asked.docker_name)
@@ -51,7 +58,9 @@ class DockerVolumes:
         return {}
 
     async def is_same(self, asked: ask.CompareDockerVolume) -> bool:
-        """See `CompareDockerVolume`."""
+        """Return whether the files of this node's volume have the same metadata as those of the Docker
+        volume.
+        """
         theirs = await digest(await _directory(asked.socket, asked.docker_name))
         try:
             return theirs == await digest(self._storage.moves.data(asked.name))
@@ -59,12 +68,15 @@ class DockerVolumes:
             return False
 
     async def copy_out(self, asked: ask.ExportDockerVolume) -> int:
-        """See `ExportDockerVolume`."""
+        """Copy this node's volume, in full or incrementally, into a spare Docker volume.
+
+        Returns the inode of the spare volume's directory.
+        """
         async with self._turns[asked.docker_name]:
             source = self._storage.moves.data(asked.name)
             await _require_unused(asked.socket, asked.docker_name)
             if asked.final and (users := self._storage.uses.of(asked.name)):
-                raise Conflict(f"volume {asked.name} is in use here by {', '.join(users)}")
+                raise Conflict(f"volume {asked.name} is in use on this node by {', '.join(users)}")
             target = await _spare(asked.socket, asked.docker_name, asked.spare)
             if not asked.since:
                 await asyncio.to_thread(empty_directory, target)
@@ -81,13 +93,18 @@ class DockerVolumes:
             return target.stat().st_ino
 
     async def swap(self, asked: ask.SwapDockerVolume) -> ask.Nothing:
-        """See `SwapDockerVolume`."""
+        """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already
+        did.
+        """
         async with self._turns[asked.docker_name]:
             volume = await _directory(asked.socket, asked.docker_name)
             if volume.stat().st_ino != asked.inode:
                 spare = await _directory(asked.socket, asked.spare)
                 if spare.stat().st_ino != asked.inode:
-                    raise Conflict(f"Docker's volume {asked.spare} is not the copy that was made for it")
+                    raise Conflict(
+                        f"Docker's volume {asked.spare} is not the copy that pyswarm made of "
+                        f"{asked.docker_name}"
+                    )
                 await _require_unused(asked.socket, asked.docker_name)
                 try:
                     mounts.exchange(spare, volume)
@@ -97,7 +114,7 @@ class DockerVolumes:
         return {}
 
     async def _notes(self, name: str, *, fresh: bool) -> Path:
-        """Return the directory for the records of a volume's passes."""
+        """Return the directory for the records of a volume's past transfers."""
         notes = self._root / f".{check_name(name)}.docker"
         if fresh:
             await asyncio.to_thread(remove_tree, notes)
@@ -105,7 +122,10 @@ class DockerVolumes:
         return notes
 
 
-_DIFFERS = "the copy of volume {} differs from it: check whether another program writes to its directory"
+_DIFFERS = (
+    "the copy of volume {} differs from the original: check whether another program writes to the "
+    "volume's directory"
+)
 
 
 async def _directory(socket: str, name: str) -> Path:
@@ -118,7 +138,10 @@ async def _directory(socket: str, name: str) -> Path:
 
 
 async def _spare(socket: str, name: str, spare: str) -> Path:
-    """Create the spare volume, and return its directory. Raises Conflict if the name belongs to another volume."""
+    """Create the spare Docker volume that receives the data when migrating back, and return its directory.
+
+    Raises Conflict if the name belongs to an unrelated volume.
+    """
     made = await dockerd.call(socket, "POST", "/volumes/create", {"Name": spare, "Labels": {KEPT_OF: name}})
     if (made.get("Labels") or {}).get(KEPT_OF) != name:
         raise Conflict(f"Docker already has a volume {spare}, which was not made for {name}")

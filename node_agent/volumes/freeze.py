@@ -51,13 +51,15 @@ class VolumeFreezer:
     """Freezes the containers that use a volume."""
 
     def __init__(self, marks: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
-        """`marks` is the directory for the lists of frozen tasks. `users` returns the tasks and standalone containers
-        that use a volume."""
+        """Create the freezer. `marks` is the directory for the lists of frozen tasks.
+
+        `users` returns the tasks and standalone containers that use a volume.
+        """
         self._marks = marks
         self._users = users
         self._worker = worker
         self._turns = WeakValueDictionary[str, asyncio.Lock]()
-        """By task."""
+        """One lock per task, so that freezes which involve the same container run one at a time."""
 
     async def recover(self) -> None:
         """Unpause the tasks that a previous agent left frozen."""
@@ -72,10 +74,12 @@ class VolumeFreezer:
     async def hold(
         self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
     ) -> AsyncGenerator[None]:
-        """Freeze every container that uses one of the volumes for the duration of the block, and `report` the seconds.
+        """Pause every container that uses one of the volumes for the duration of the block, and call `report`
+        with the length of the pause in seconds.
 
-        All `before` hooks run first. Freezes that share a container take turns, hooks included. Raises Invalid when a
-        hook fails or the freeze takes too long."""
+        All `before` hooks run first. Freezes that involve the same container run one at a time, including
+        their hooks. Raises Invalid when a hook fails or the freeze takes too long.
+        """
         users = {name: self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
         hooks = dict.fromkeys(

@@ -61,7 +61,10 @@ class VolumeMoves:
     def __init__(
         self, root: Path, users: Callable[[str], Sequence[str]], clock: Clock, trash: Trash | None = None
     ) -> None:
-        """`root` is the directory of the node's volumes. `users` returns the local tasks that use a volume."""
+        """Create the mover. `root` is the directory of the node's volumes.
+
+        `users` returns the local tasks that use a volume.
+        """
         self._root = root
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
@@ -69,16 +72,20 @@ class VolumeMoves:
         self._users = users
         self._clock = clock
         self.freezer: VolumeFreezer | None = None
-        """Set once the worker has started."""
+        """Pauses containers for snapshots. None until the worker has started."""
         self.direct: Direct | None = None
-        """Set once the agent is running."""
+        """Makes direct connections to other nodes for transfers. None until the agent is running."""
         self._arriving = defaultdict[str, asyncio.Lock](asyncio.Lock)
-        """One lock per volume, so that an interrupted pass finishes before anything else touches the incoming copy."""
+        """One lock per volume, so that an interrupted transfer finishes before anything else touches the
+        incoming copy.
+        """
         self._snapshots: dict[tuple[str, str], Pass] = {}
-        """Staged passes, by volume and number."""
+        """The snapshots that are staged and ready to send, keyed by volume name and transfer number."""
 
     async def recover(self) -> None:
-        """Finish any `settle_group` that the previous agent began, and remove what its transfers left behind."""
+        """Finish any group replica update (`settle_group`) that the previous agent began, and remove the
+        leftovers of its transfers.
+        """
         await asyncio.to_thread(self._recover)
 
     def _recover(self) -> None:
@@ -105,8 +112,10 @@ class VolumeMoves:
     async def snapshot(
         self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks], *, blocks: bool
     ) -> AsyncGenerator[float]:
-        """Pause the volumes' containers once, stage the transfer pass `number` of each volume, and yield the length of
-        the pause. `since` has each volume's previous pass. Inside the block, `send` sends the staged passes."""
+        """Take one snapshot of several volumes for the transfer `number`, and yield the seconds for which
+        their containers were paused. `since` maps each volume to its previous transfer. Inside the block,
+        `send` sends the snapshots.
+        """
         requests = [
             PassRequest(sender=self._sender(name, blocks=blocks), number=number, since=known)
             for name, known in since.items()
@@ -131,10 +140,12 @@ class VolumeMoves:
         blocks: bool = False,
         staged: bool = False,
     ) -> AsyncGenerator[Piece]:
-        """Send a pass of a volume directly to the node `to`, or yield its chunks if that node is unreachable.
+        """Send one transfer of a volume directly to the node `to`, or yield its chunks for the manager to
+        relay if that node is unreachable.
 
-        With `staged`, the pass is the one that `snapshot` prepared. With `still`, it is a snapshot of only this volume.
-        Otherwise it is read from the live volume. Raises NotFound."""
+        With `staged`, the data comes from the snapshot that `snapshot` prepared. With `still`, a snapshot of
+        only this volume is taken. Otherwise the data is read from the live volume. Raises NotFound.
+        """
         sender = self._sender(name, blocks=blocks)
         if not staged:
             hold = None if still is None else self.hold({name: still})
@@ -156,14 +167,17 @@ class VolumeMoves:
                     await self.direct.send(connection, sender, made)
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Still:
-        """Return a function that freezes these volumes; see `VolumeFreezer.hold`."""
+        """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
         if self.freezer is None:
             raise Unavailable("the agent is still starting: try again in a moment")
         return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
-        """Fetch a backup, unless it was already fetched under that `number`, and return its series. `settle` then swaps
-        it into place."""
+        """Download a backup next to the volume's data, unless the attempt `number` already did.
+
+        Returns the backup's series, which identifies the volume that it was made from. `settle` then swaps
+        the download into place.
+        """
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._arriving[repository.volume]:
@@ -176,7 +190,7 @@ class VolumeMoves:
             return series
 
     async def make_space(self, name: str, need: int) -> None:
-        """Raise Invalid unless a whole copy of that size fits on this node."""
+        """Raise Invalid unless this node has space for a full copy of the volume, which takes `need` bytes."""
         self._root.mkdir(parents=True, exist_ok=True)
         async with self._arriving[name]:
             await asyncio.to_thread(self._remove_incoming, name)  # the copy replaces it anyway
@@ -200,7 +214,7 @@ class VolumeMoves:
         blocks: bool = False,
     ) -> None:
         """Like `receive`, but over a direct connection from `node`, or from `pieces` if that node cannot connect."""
-        assert self.direct is not None, "the agent runs"
+        assert self.direct is not None, "the agent is running"
         async with (
             self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
             self._receiving(name, number, since, blocks) as receiver,
@@ -234,7 +248,7 @@ class VolumeMoves:
                     await clone_links(self._store.data(name), arriving)
                 yield VolumeReceiver(arriving, home / "receiving", blocks=blocks)
                 received.write_text(number)
-            except BaseException:  # no later pass can build on a partial one
+            except BaseException:  # no later transfer can build on a partial one
                 await unbroken(asyncio.to_thread(self._remove_incoming, name))
                 raise
 
@@ -251,7 +265,9 @@ class VolumeMoves:
         return arriving if arriving.exists() else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
-        """Return the digest of the volume, of its incoming copy, or of what the pass `of` sent. See `copy.digest`."""
+        """Return a digest of the volume's files, for comparing copies: of its current data, of the incoming
+        copy (`arriving`), or of the files that the transfer `of` sent. See `copy.digest`.
+        """
         if of:
             return await digest_of_list(
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)
@@ -261,18 +277,24 @@ class VolumeMoves:
     async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
         """Replace this node's data of the volume with the incoming copy.
 
-        `copied` is the snapshot time if the copy is a replica of a volume whose home is another node. Returns the name
-        under which the previous data was kept, or "". Raises Conflict while a task here uses the volume."""
+        `copied` is the snapshot time if the copy is a replica of a volume that lives on another node. Returns
+        the name of the volume in which the previous data was kept, or "". Raises Conflict while a task on
+        this node uses the volume.
+        """
         if users := self._users(name):
-            raise Conflict(f"volume {name} is in use here by {', '.join(users)}")
+            raise Conflict(
+                f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
+            )
         kept = await asyncio.to_thread(self._settle, name, labels, copied)
         await flush(self._root)  # the source node may be about to delete its copy
         return kept
 
     async def settle_group(self, labels: Mapping[str, Mapping[str, str]], copied: float) -> Mapping[str, str]:
-        """Run `settle` for several volumes, all or none: a journal lets the next agent finish after a crash. `labels`
-        and the result are keyed by volume. Raises Conflict unless all replicas have arrived and the volumes are
-        unused."""
+        """Swap the incoming replicas of several volumes into place, either all or none.
+
+        A journal lets the next agent finish after a crash. `labels` and the result are keyed by volume name.
+        Raises Conflict unless all replicas have arrived and the volumes are unused.
+        """
         async with AsyncExitStack() as stack:
             entries: dict[str, object] = {}
             for name in sorted(labels):
@@ -280,9 +302,12 @@ class VolumeMoves:
             for name in labels:
                 home = self._root / check_name(name)
                 if users := self._users(name):
-                    raise Conflict(f"volume {name} is in use here by {', '.join(users)}")
+                    raise Conflict(
+                        f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot "
+                        "be replaced"
+                    )
                 if not (home / RECEIVED).exists() or not (home / "arriving").exists():
-                    raise Conflict(f"volume {name}: its replica has not arrived")
+                    raise Conflict(f"volume {name}: the new replica has not arrived on this node")
                 entries[name] = {"labels": labels[name], "inode": (home / "arriving").stat().st_ino}
             journal = self._root / f".settling-{RandomIds().new_id()}"
             journal.write_text(json.dumps({"copied": copied, "volumes": entries}))
@@ -304,8 +329,10 @@ class VolumeMoves:
             _sync(self._root)
 
     def _swap(self, name: str, inode: int) -> str:
-        """Make the directory with this inode the volume's data, unless it already is. Returns the name under which data
-        of an interrupted attempt were kept."""
+        """Make the directory with this inode the volume's data directory, unless it already is.
+
+        Returns the name of the volume in which data left by an interrupted attempt was kept, or "".
+        """
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
         if not arriving.exists():
@@ -345,8 +372,10 @@ class VolumeMoves:
         (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
 
     def _clear_replaced(self, name: str) -> str:
-        """Delete the replaced data, unless it was written on this node. In that case keep it and return its new
-        name."""
+        """Delete the data that an incoming copy has replaced, unless a task wrote to it on this node.
+
+        In that case keep it as a separate volume, and return that volume's name.
+        """
         replaced = self._root / name / "replaced"
         if not replaced.exists():
             return ""
@@ -367,7 +396,7 @@ class VolumeMoves:
         return kept
 
     async def discard(self, name: str) -> None:
-        """Delete the files of a failed move. A volume that was already here is kept."""
+        """Delete the files of a failed move. A volume that was on this node before the move is kept."""
         async with self._arriving[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)

@@ -50,7 +50,7 @@ async def shell(script: str, *arguments: Path | str) -> bytes:
 async def output(*argv: str) -> bytes:
     """Run a command and return its output. Raises Invalid with its last error lines."""
     async with running(argv, asyncio.subprocess.DEVNULL) as process:
-        assert process.stdout is not None, "it has a pipe"
+        assert process.stdout is not None, "stdout is a pipe"
         said = await process.stdout.read()
         await ended(process)
         return said
@@ -105,11 +105,12 @@ async def ended(
     wrong: Callable[[bytes], str] = lambda line: "",
     conflict: int | None = None,
 ) -> None:
-    """Wait for a process, and raise Invalid with its last error lines if its exit code is not in `well`.
+    """Wait for a process, and raise Invalid with its last error lines if its exit code is not in `accepted`.
 
-    Also raises Invalid if `wrong` returns a message for one of its error lines. The exit code `conflict` raises
-    Conflict instead."""
-    assert process.stderr is not None, "it has a pipe"
+    Also raises Invalid if the function `wrong` returns a message for one of its error lines. The exit code
+    `conflict` raises Conflict instead.
+    """
+    assert process.stderr is not None, "stderr is a pipe"
     last, reason = deque[bytes](maxlen=3), ""
     async for line in process.stderr:
         last.append(line)

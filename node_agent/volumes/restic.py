@@ -34,7 +34,9 @@ class Repository:
     """NAME=value lines for restic's environment."""
     volume: str
     series: str = ""
-    """See `pyswarm.objects.VolumeBackups.series`."""
+    """Identifies this volume's backups among those of earlier volumes with the same name. See
+    `pyswarm.objects.VolumeBackups.series`.
+    """
 
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Return restic's environment. Raises Invalid for a line of the secret that does not set a restic variable."""

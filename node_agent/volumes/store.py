@@ -27,7 +27,9 @@ _RECORD = "volume.json"
 _MARKER = "filling"
 """Marker file that exists while the image's content is copied in. If it is found later, the copy is repeated."""
 _ORIGIN = "origin"
-"""Names the task and path of an anonymous volume. Its mtime is when the volume was ready for its container."""
+"""File that records the task and mount path of an anonymous volume. Its mtime is the time when the volume was
+ready for its container.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,12 +163,14 @@ class VolumeStore:
             marker.unlink(missing_ok=True)
 
     def note_origin(self, name: str, origin: str) -> None:
-        """Record where a new anonymous volume is mounted."""
+        """Record the task and path at which a new anonymous volume is mounted, so that the trash can show
+        where it came from.
+        """
         with suppress(FileExistsError), (self._root / name / _ORIGIN).open("x") as file:
             file.write(origin)
 
     def origin(self, name: str) -> str:
-        """Return what `note_origin` recorded, or ""."""
+        """Return the task and path at which an anonymous volume was mounted, or "" if that was not recorded."""
         try:
             return (self._root / name / _ORIGIN).read_text()
         except (OSError, ValueError):
@@ -225,7 +229,10 @@ def tree_size(root: Path) -> int:
 def from_spec(spec: VolumeSpec, created: float) -> LocalVolume:
     """Convert a cluster volume's spec to a local volume. Raises Invalid for a driver other than local."""
     if spec.driver.name not in ("", "local"):
-        raise Invalid(f"volume {spec.name}: driver {spec.driver.name!r} is not on this node: use local")
+        raise Invalid(
+            f"volume {spec.name}: driver {spec.driver.name!r} is not available on this node: use the local "
+            "driver"
+        )
     return LocalVolume(
         name=check_name(spec.name),
         options=dict(spec.driver.options),

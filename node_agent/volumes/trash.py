@@ -1,7 +1,8 @@
-"""The node's trash: volumes that pyswarm removed without a user naming them.
+"""The node's trash, which keeps volumes that pyswarm removed automatically rather than on a user's request.
 
-An entry is a volume's whole directory, renamed to `volumes/.trash/<id>`, with `trashed.json` in it. Entries are deleted
-when they expire, when the trash exceeds its limits, and when the disk is short of space. All methods block.
+An entry is a volume's whole directory, renamed to `volumes/.trash/<id>`, with `trashed.json` in it. Entries
+are deleted when they expire, when the trash exceeds its limits, and when the disk is short of space. All
+methods block.
 """
 
 from __future__ import annotations
@@ -28,11 +29,15 @@ log = logging.getLogger(__name__)
 MAX_AGE = 7 * 86_400.0
 MAX_ENTRIES = 200
 MAX_SHARE = 0.2
-"""The share of the disk that the trash may take. The most valuable entry may exceed it while the disk has space."""
+"""The fraction of the disk that the trash may use. The entry that would be deleted last may exceed it while
+the disk has enough free space.
+"""
 MIN_FREE_SHARE = 0.15
 """The disk is short of space when less than this share is free."""
 SHORT_LIVED = 300.0
-"""Seconds. A crash loop produces a younger volume at every restart; those must not push out older data."""
+"""A volume that existed for fewer seconds than this is deleted from the trash early. A crash loop produces
+such a volume at every restart, and those must not push out older data.
+"""
 _RECORD = "trashed.json"
 _ID = re.compile(r"[0-9a-f]{12}\Z")
 
@@ -56,7 +61,9 @@ class TrashEntry:
 
 
 def eviction_order(entries: Sequence[TrashEntry]) -> list[TrashEntry]:
-    """Sort entries so that the least valuable comes first: redundant ones, then short-lived ones, then by age."""
+    """Sort trash entries in the order in which they are deleted: those whose data another node has, then
+    short-lived volumes, then the rest by age.
+    """
     return sorted(
         entries, key=lambda e: (not e.redundant, e.trashed - e.created >= SHORT_LIVED, e.trashed, e.id)
     )
@@ -87,7 +94,9 @@ class Trash:
     def __init__(
         self, root: Path, clock: Clock, disk_space: Callable[[Path], tuple[int, int]] = _disk_space
     ) -> None:
-        """`root` is the directory of the node's volumes; `disk_space` returns a disk's size and its free bytes."""
+        """Create the trash. `root` is the directory of the node's volumes; `disk_space` returns a disk's size
+        and its free bytes.
+        """
         self._root = root
         self._directory = root / ".trash"
         self._store = VolumeStore(root)
@@ -122,11 +131,14 @@ class Trash:
             self._store.remove(name)
 
     def entries(self) -> list[TrashEntry]:
-        """Return all entries, newest first. New entries are measured."""
+        """Return all trash entries, newest first. The sizes of new entries are measured."""
         return sorted(map(self._measured, self._unmeasured()), key=lambda each: (-each.trashed, each.id))
 
     def restore(self, id: str, name: str) -> None:
-        """Turn an entry into the named volume `name`. Raises NotFound, or Conflict if the node has that volume."""
+        """Restore a trash entry as the named volume `name`.
+
+        Raises NotFound, or Conflict if the node already has that volume.
+        """
         home = self._root / check_name(name)
         with self._lock:
             source = self._place(id)
@@ -140,19 +152,24 @@ class Trash:
         self._store.create(LocalVolume(name=name, created=self._clock.now()))
 
     def delete(self, id: str) -> None:
-        """Delete an entry permanently. Raises NotFound."""
+        """Delete a trash entry permanently. Raises NotFound."""
         with self._lock:
             doomed = self._place(id).rename(self._directory / f"{id}.deleted")
         remove_tree(doomed)
 
     def delete_moved(self, name: str) -> None:
-        """Delete the copies that moves left in the trash, because the user has deleted the volume itself."""
+        """Delete the old copies of a volume that moves left in the trash.
+
+        Called when the user deletes the volume itself.
+        """
         for entry in self._unmeasured():
             if entry.redundant and entry.name == name:
                 self._evict(entry, "the volume was removed")
 
     def sweep(self) -> None:
-        """Enforce the limits, and free space if the disk is short of it."""
+        """Delete trash entries that exceed the limits on age, count and size, or that must go because the
+        disk is short of space.
+        """
         for name in self._names():
             if not _ID.match(name):  # an interrupted deletion
                 remove_tree(self._directory / name)
@@ -164,7 +181,9 @@ class Trash:
             self._directory.rmdir()  # succeeds only if it is empty
 
     def make_room(self, needed: int) -> None:
-        """Delete entries until `needed` more bytes can be written without leaving the disk short of space."""
+        """Delete trash entries until `needed` more bytes can be written without leaving the disk short of
+        space.
+        """
         for entry in eviction_order(self._unmeasured()):
             disk_size, free = self._disk_space(self._root)
             if free - needed >= disk_size * MIN_FREE_SHARE:
@@ -191,7 +210,10 @@ class Trash:
         return self._directory / id
 
     def _read(self, id: str) -> TrashEntry | None:
-        """Return an entry, or None if it is gone. An entry whose record a power cut has damaged still counts."""
+        """Return a trash entry, or None if it is gone.
+
+        An entry whose record was damaged by a power cut is still returned.
+        """
         place = self._directory / id
         with suppress(OSError, ValueError, TypeError):
             return replace(TrashEntry(**json.loads((place / _RECORD).read_bytes())), id=id)

@@ -23,7 +23,7 @@ _LEFT_BY = "left-by"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeUse:
-    """A line of `volume ls` on this node."""
+    """A volume on this node, with the tasks that use it."""
 
     volume: LocalVolume
     mountpoint: str
@@ -45,7 +45,10 @@ class VolumeUses:
         return [self._use(volume, users_of) for volume in self._volumes.list()]
 
     def held(self) -> tuple[str, ...]:
-        """Return the names of up to MOST_HELD named volumes that hold data here. External volumes are left out."""
+        """Return the names of up to MOST_HELD named volumes that hold data on this node.
+
+        Volumes mounted from an external source are left out.
+        """
         with suppress(OSError, PyswarmError):  # a damaged volume must not prevent connecting
             found = (
                 v for v in self._volumes.list() if not (v.anonymous or v.options or ANONYMOUS in v.labels)
@@ -56,14 +59,18 @@ class VolumeUses:
         return ()
 
     def mark_left(self, node_id: str) -> None:
-        """Mark the named volumes, so that the cluster recognises them if this machine joins again."""
+        """Record this node's id in each named volume when the node leaves, so that the cluster recognises the
+        volumes if the machine joins again.
+        """
         with suppress(OSError, PyswarmError):  # a full or damaged disk must not keep the node from leaving
             for volume in self._volumes.list():
                 if not (volume.anonymous or ANONYMOUS in volume.labels):
                     self._volumes.data(volume.name).with_name(_LEFT_BY).write_text(node_id)
 
     def inherited(self, node_id: str) -> dict[str, str]:
-        """Return the volumes that `mark_left` marked under another node id, with that id."""
+        """Return the volumes left from this machine's earlier membership in a cluster, each with the node id
+        that it had then.
+        """
         found: dict[str, str] = {}
         for mark in sorted((self._paths.state / "volumes").glob(f"[!.]*/{_LEFT_BY}"))[:MOST_HELD]:
             with suppress(OSError, ValueError):
@@ -84,12 +91,17 @@ class VolumeUses:
         return self._use(self._volumes.create(volume), self.by_volume())
 
     def remove(self, name: str) -> None:
-        """Permanently delete a volume that a user has named. Raises Conflict while a task here uses it."""
+        """Permanently delete a volume on a user's request.
+
+        Raises Conflict while a task on this node uses it.
+        """
         self._volumes.remove(name, self.of(name))
 
     def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
-        """Remove a volume as a side effect: if it holds data, it goes to the trash. Raises Conflict while a task other
-        than `owner` uses it. `redundant` means that another node has the same data."""
+        """Remove a volume automatically, rather than on a user's request: if it holds data, it goes to the
+        trash. Raises Conflict while a task other than `owner` uses it. `redundant` means that another node
+        has the same data.
+        """
         if users := sorted(set(self.of(name)) - {owner}):
             raise Conflict(f"volume {name} is in use by {', '.join(users)}")
         if self._volumes.holds_data(name):
@@ -100,10 +112,12 @@ class VolumeUses:
     def prune(
         self, *, all_volumes: bool = False, keep: Collection[str] = (), only: Collection[str] = ()
     ) -> tuple[Sequence[str], int]:
-        """Delete the anonymous volumes that no task here uses, and with `all_volumes` the named ones too. Volumes in
-        `keep` stay; if `only` is given, all others stay. Returns the names and the bytes freed.
+        """Delete the anonymous volumes that no task on this node uses, and with `all_volumes` the unused
+        named ones too. Volumes in `keep` are skipped; if `only` is given, only those are considered. Returns
+        the names and the bytes freed.
 
-        A `.kept-DATE` volume goes to the trash, because its user may never have heard of it.
+        A `.kept-DATE` volume, which holds data that a move replaced, goes to the trash instead, because the
+        user may not know that it exists.
         """
         freed, gone = 0, list[str]()
         users_of = self.by_volume()

@@ -314,7 +314,7 @@ async def test_command_that_cannot_run(runtime: Conmon, make: Make, argv: Sequen
 async def test_unknown_runtime(runtime: Conmon, make: Make, name: str) -> None:
     launch = make()
     task = replace(launch.task, spec=replace(launch.task.spec, runtime=name))
-    with pytest.raises(Invalid, match=r"not an OCI runtime on this node: it has .*runc"):
+    with pytest.raises(Invalid, match=r"not an OCI runtime on this node; available: .*runc"):
         await runtime.create(replace(launch, task=task))
     alias = replace(launch.task, spec=replace(launch.task.spec, runtime="io.containerd.runc.v2"))
     assert await runtime.create(replace(launch, task=alias)) > 0

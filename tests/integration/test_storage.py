@@ -632,7 +632,7 @@ async def test_templates(storage: Storage, lower: Path) -> None:
         ({"target": "../../etc/shadow"}, r"secrets\[0\]: invalid target"),
         ({"target": "/a/../../b"}, r"secrets\[0\]: invalid target"),
         ({"uid": "app"}, "uid and gid must be numbers"),
-        ({"source_id": "other"}, "secret pw is not on this node"),
+        ({"source_id": "other"}, "have not sent secret pw to this node"),
     ],
 )
 async def test_bad_files_are_named(

@@ -87,7 +87,7 @@ def test_a_task_gets_the_devices_that_it_requests(task: Task, names: list[str]) 
             "3 devices of kind nvidia.com/gpu were requested, but this node has 2",
         ),
         (asking(DeviceRequest(capabilities=("gpu",), device_ids=("7",))), "has no nvidia.com/gpu=7"),
-        (asking(named=("amd.com/gpu=0",)), "has no amd.com/gpu=0: it has nvidia.com/gpu=0, "),
+        (asking(named=("amd.com/gpu=0",)), "has no CDI device amd.com/gpu=0; available: nvidia.com/gpu=0, "),
     ],
 )
 def test_a_device_that_the_node_lacks_is_refused(task: Task, reason: str) -> None:

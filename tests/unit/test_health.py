@@ -54,7 +54,7 @@ def test_a_healthy_machine_has_no_findings() -> None:
         ({"disks": disk(free=4 * GIB)}, "disk", False, "nearly full"),
         ({"disks": disk(free_files=9)}, "disk", True, "9 free inodes"),
         ({"disks": disk(read_only=True)}, "disk", True, "read-only"),
-        ({"memory_free": GIB // 10}, "memory", False, "of memory are free"),
+        ({"memory_free": GIB // 10}, "memory", False, "memory is low"),
         ({"clock_offset": -5.0}, "clock", False, "5 s behind"),
         ({"clock_offset": 90.0}, "clock", True, "90 s ahead"),
         ({"certificate_until": 999 * DAY}, "certificate", True, "expired 24 hours ago"),

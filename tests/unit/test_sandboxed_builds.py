@@ -108,7 +108,7 @@ def test_only_the_configuration_and_the_layers_leave_the_sandbox(tmp_path: Path)
     "index", [[], {}, [{"Config": "missing", "Layers": []}], [{"Config": [], "Layers": 1}]]
 )
 def test_a_malformed_result_is_refused(tmp_path: Path, index: object) -> None:
-    with pytest.raises(Invalid, match="left no usable image"):
+    with pytest.raises(Invalid, match="produced no usable image"):
         copy_image(packed(tmp_path / "given", index), tmp_path / "clean")
 
 

@@ -198,7 +198,7 @@ async def test_a_container_whose_client_never_attaches_fails(bench: Bench) -> No
     async with bench.agent() as worker:
         await worker.apply(full(task(attach_first=True)))
         status = await bench.reaches("t1", S.FAILED)
-        assert "no client attached to the container" in status.err
+        assert "no client attached to it" in status.err
         assert not bench.happened("start t1")
 
 
@@ -498,7 +498,7 @@ async def test_hooks_run_and_a_failed_post_start_fails_the_task(bench: Bench) ->
         await worker.apply(full(good, bad))
         await bench.reaches("t1", S.RUNNING)
         status = await bench.reaches("t2", S.FAILED)
-        assert status.err == "task: post_start[0] exited 3: it does not work"
+        assert status.err == "task: post_start[0] exited with code 3: it does not work"
         await worker.apply(delta(replace(good, desired_state=S.SHUTDOWN)))
         await bench.reaches("t1", S.SHUTDOWN)
         journal = bench.machine.journal

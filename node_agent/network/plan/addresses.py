@@ -1,4 +1,6 @@
-"""The addresses and device names that each node derives without coordination: MACs, the transit, bridges and links."""
+"""The addresses and device names that each node derives without coordination: MAC addresses, bridge and veth
+names, and the addresses of the link between the host and the overlay namespace.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +14,9 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Member, Network
 
 LOCAL_SUBNET = ipaddress.IPv4Network("172.31.240.0/20")
-"""The node-local bridge for tasks without networks, which provides only outbound access and host-mode ports. It exists
-only in the fabric, so it cannot conflict with outside subnets."""
+"""The subnet of the node-local bridge for tasks without networks, which provides only outbound access and
+host-mode ports. It exists only in the overlay namespace, so it cannot conflict with outside subnets.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +25,7 @@ class Node:
 
     id: str
     addr: str
-    """Its VXLAN endpoint."""
+    """The node's IP address for VXLAN traffic."""
     underlay_mtu: int
     host_address: str
     """The host's address on the transit (its link to the overlay namespace), in a /24."""
@@ -38,18 +41,25 @@ class Node:
 
     @property
     def proxy_address(self) -> str:
-        """The transit address on which the proxy reaches tasks."""
+        """The address, on the link between the host and the overlay namespace, to which the HTTP proxy
+        connects to reach tasks.
+        """
         return f"{self.fabric_address.rpartition('.')[0]}.254"
 
     @property
     def proxy_source(self) -> str:
-        """The address from which the proxy reaches tasks on other nodes. The transit's is the same on every node, so
-        two proxies' connections to one task could be mistaken for each other."""
+        """The source address of the HTTP proxy's connections to tasks on other nodes.
+
+        The address of the host's link to the overlay namespace cannot be used: it is the same on every node,
+        so two proxies' connections to one task could be mistaken for each other.
+        """
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 
     def bound_address(self, index: int) -> str:
-        """Each host IP with published ports of its own gets an address on the link from the host to the overlay
-        namespace. Return the `index`-th."""
+        """Return the `index`-th extra address on the link from the host to the overlay namespace.
+
+        Each host IP that has published ports of its own gets one such address.
+        """
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 
 
@@ -78,9 +88,12 @@ def task_mac(address: str) -> str:
 
 
 def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, str]:
-    """Choose the transit's (host, fabric) addresses. They are link-local and derived from the agent's prefix, so that
-    agents on one machine differ. They avoid the /24 of every address in `taken`, and that of cloud metadata services.
-    Raises Unavailable if no subnet is free."""
+    """Choose the two addresses of the veth pair between the host and the overlay namespace, the host's first.
+
+    They are link-local and derived from the agent's prefix, so that agents on one machine differ. They avoid
+    the /24 of every address in `taken`, and that of cloud metadata services. Raises Unavailable if no subnet
+    is free.
+    """
     first = int.from_bytes(hashlib.sha256(prefix.encode()).digest()[:2], "big")
     used = {address.rpartition(".")[0] for address in taken}
     for step in range(_TRANSIT_SUBNETS):
@@ -96,8 +109,9 @@ TRANSIT6_PREFIX = 120
 
 
 def transit6(address: str) -> str:
-    """Derive the transit's IPv6 address from its IPv4 address. It is not link-local, because the kernel does not
-    forward from those addresses."""
+    """Derive the IPv6 address of an end of the link between the host and the overlay namespace from its IPv4
+    address. It is not link-local, because the kernel does not forward from such addresses.
+    """
     return str(_TRANSIT6 + int(ipaddress.IPv4Address(address))) if address else ""
 
 
@@ -124,7 +138,7 @@ def is_v4(address: str) -> bool:
 
 
 def by_address(members: Iterable[Member]) -> list[Member]:
-    """Return one member per address, sorted. A dual-stack member appears twice."""
+    """Return one entry per IP address of a network's tasks, sorted. A dual-stack task appears twice."""
     every = [*members]
     every += [replace(m, address=m.address6, mac_address=member_mac(m)) for m in every if m.address6]
     return sorted(every, key=lambda member: (member.address, member.task_id))

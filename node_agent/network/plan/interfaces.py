@@ -34,8 +34,9 @@ class Interface:
     gateways: tuple[str, ...] = ()
     """The gateways of the default routes through this interface, for both families. () if it has no default route."""
     source_gateways: tuple[tuple[str, str], ...] = ()
-    """(own address, gateway) pairs: packets from that address leave through this interface, so that replies reach
-    external clients."""
+    """Pairs of (the interface's address, its gateway). Packets from such an address leave through this
+    interface, so that replies reach external clients.
+    """
     lan: Lan | None = None
     """Set for a macvlan or ipvlan interface, which has no bridge in the overlay namespace."""
 
@@ -47,7 +48,7 @@ class TaskPlan:
     interfaces: tuple[Interface, ...] = ()
     ipv6: bool = False
     forwards_dns: bool = True
-    """Whether external names are resolved for it."""
+    """Whether the task's DNS queries for external names are forwarded to upstream servers."""
 
 
 def plan_task(
@@ -105,8 +106,11 @@ def _interface(
     *,
     answers: bool,
 ) -> Interface:
-    """Plan an attachment's interface, without its name and index. It gets the default route for each family in
-    `carries` (True for IPv4). With `answers`, packets from its own addresses also leave through it."""
+    """Plan the interface for one network attachment, without its name and index.
+
+    `carries` lists the address families whose default route uses this interface (True for IPv4, False for
+    IPv6). With `answers`, packets from the interface's own addresses also leave through it.
+    """
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     addresses = tuple(a for a in attachment.addresses if network.spec.enable_ipv6 or is_v4(a))
     source_gateways: tuple[tuple[str, str], ...] = ()
@@ -149,8 +153,10 @@ def attachment_spec(task: Task, network_id: str) -> NetworkAttachmentSpec:
 def default_route(
     task: Task, tables: Mapping[str, NetworkTable], *, v4: bool = True, published: bool = False
 ) -> int | None:
-    """Return the position of the attachment with the family's default route. With `published`, return the one on which
-    clients of published ports arrive, which differs only if the default route is on a macvlan or ipvlan network."""
+    """Return the index of the task's network attachment that gets the default route for IPv4 or IPv6. With
+    `published`, return the attachment on which clients of published ports arrive, which differs only if the
+    default route is on a macvlan or ipvlan network.
+    """
     ranked: list[tuple[bool, int, int, int]] = []
     for position, attachment in enumerate(task.networks):
         network = tables[attachment.network_id].network
@@ -180,12 +186,14 @@ def links(task: Task, plan: TaskPlan, places: Sequence[str]) -> Mapping[int, Int
 
 
 NOWHERE = "-"
-"""Marks a position whose network was disconnected."""
+"""Marks an interface position that is free, because the task was disconnected from that network."""
 
 
 def places(before: Sequence[str], now: Sequence[str]) -> tuple[str, ...]:
-    """Return a task's networks by interface position. Existing networks keep their position, and new ones fill the
-    gaps."""
+    """Assign a task's networks to interface positions (eth0, eth1, ...) after a change.
+
+    Existing networks keep their position, and new ones fill the gaps.
+    """
     found = [network if network in now else NOWHERE for network in before]
     for network in now:
         if network not in found:

@@ -33,7 +33,7 @@ class Peer:
     """Another node on the ingress network, and the route for replies to connections that entered through it."""
 
     mark: int
-    """The connection mark, which is also the routing table's number."""
+    """The connection mark for traffic from this node, which is also the number of its routing table."""
     gateway: str
     """A placeholder address for the node in the routing table."""
     mac: str
@@ -61,17 +61,17 @@ class NetworkPlan:
     routes: frozenset[str] = frozenset()
     """Subnets without a gateway on the bridge, which still need a route through it."""
     neighbours: frozenset[tuple[str, str]] = frozenset()
-    """(address, MAC) of every member."""
+    """The (IP address, MAC) of every task on the network."""
     forwards: frozenset[tuple[str, str]] = frozenset()
-    """(MAC, VXLAN endpoint) of the members on other nodes."""
+    """The (MAC, VXLAN endpoint) of the network's tasks on other nodes."""
     peers: frozenset[Peer] = frozenset()
     rules: Ruleset = field(default_factory=Ruleset)
     rules6: Ruleset = field(default_factory=Ruleset)
     """The IPv6 rules, which are in a separate table."""
     targets: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
-    """VIP -> its valid backends. Connections to other addresses are stale."""
+    """Maps each VIP to its valid backends. Connections to other backends are stale."""
     reachable: frozenset[str] = frozenset()
-    """The members' addresses, except those on lost nodes."""
+    """The addresses of the network's tasks, except those on nodes that are down."""
     encrypted: bool = False
     lan: Lan | None = None
     """Set for a macvlan or ipvlan network, for which only the tasks' own links are created."""
@@ -80,7 +80,7 @@ class NetworkPlan:
 
     @property
     def leads_out6(self) -> bool:
-        """Whether its tasks have outbound IPv6 access, which requires IPv6 forwarding on the host."""
+        """Whether the network's tasks have outbound IPv6 access, which requires IPv6 forwarding on the host."""
         return bool(self.rules6.elements.get("egress"))
 
 
@@ -128,7 +128,9 @@ _MOST_GONE = 64
 def gone_addresses(
     former: NetworkTable | None, table: NetworkTable, gone: Iterable[str] = ()
 ) -> tuple[str, ...]:
-    """Return the addresses of recently removed tasks: those already `gone`, plus those that this table removed."""
+    """Return the addresses of a network's recently removed tasks: those already in `gone`, plus those that
+    the previous table had and `table` lacks.
+    """
     now = {member.address for member in by_address(table.members)}
     left = [member.address for member in by_address(former.members)] if former is not None else []
     return tuple(address for address in dict.fromkeys((*gone, *left)) if address not in now)[-_MOST_GONE:]
@@ -137,8 +139,11 @@ def gone_addresses(
 def plan_network(
     table: NetworkTable, node: Node, ingress: Sequence[IngressPort] = (), gone: Iterable[str] = ()
 ) -> NetworkPlan:
-    """Plan a network on this node. `ingress` is used only for the ingress network. Connections to addresses that are
-    `gone` are refused, like those to tasks on lost nodes."""
+    """Plan a network's bridge, VXLAN device and rules on this node.
+
+    `ingress` is used only for the ingress network. Connections to addresses in `gone` are refused, like those
+    to tasks on nodes that are down.
+    """
     network = table.network
     if (lan := lan_of(network.spec.driver)) is not None:
         return replace(NOTHING, network_id=network.id, ipv6=network.spec.enable_ipv6, lan=lan)
@@ -250,8 +255,9 @@ def _services(
     *,
     v4: bool,
 ) -> Ruleset:
-    """Return the rules that both families share: the VIPs, the local tasks' addresses and the refused addresses. A VIP
-    without a healthy member gets no rule, so the fabric refuses its connections."""
+    """Return the nftables rules that IPv4 and IPv6 have in common: the VIPs, the local tasks' addresses and
+    the refused addresses. A VIP without a healthy task gets no rule, so its connections are refused.
+    """
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}
     for vip, addresses in targets.items():
@@ -292,8 +298,11 @@ def _peers(table: NetworkTable, node: Node, ingress: Sequence[IngressPort]) -> f
 def _neighbours(
     table: NetworkTable, node: Node, members: Sequence[Member], ingress: Sequence[IngressPort]
 ) -> frozenset[tuple[str, str]]:
-    """Return the neighbour entries. On the ingress network a remote address gets its node's MAC; on other networks, its
-    own."""
+    """Return a network's static ARP and NDP entries.
+
+    On the ingress network, the address of a task on another node maps to that node's MAC; on other networks,
+    to the task's own MAC.
+    """
     found: dict[str, str] = {}
     through_nodes = table.network.spec.ingress
     if through_nodes:

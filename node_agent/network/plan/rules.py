@@ -20,7 +20,7 @@ class Ruleset:
 
     chains: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
     elements: Mapping[str, Mapping[str, str]] = field(default_factory=dict[str, Mapping[str, str]])
-    """Set or map -> key -> value ("" in a set)."""
+    """Maps the name of each nftables set or map to its elements, as key and value ("" in a set)."""
 
     def with_elements(self, **elements: Mapping[str, str]) -> Ruleset:
         """Return a copy with these sets and maps, replacing any with the same names."""

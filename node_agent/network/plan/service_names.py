@@ -11,7 +11,7 @@ from node_agent.network.plan.overlay import vips_of
 from pyswarm.objects import NetworkTable, ServiceEntry, Task
 
 Names = Mapping[str, tuple[str, ...]]
-"""Lower-case name -> addresses; () for a name that exists without a healthy member."""
+"""Maps a lower-case DNS name to its addresses; () for a name that exists but has no healthy task."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,11 +22,12 @@ class Zone:
     """The network's name. `web.NETWORK` resolves like `web`."""
     names: Names
     reverse: Mapping[str, str]
-    """Address -> name."""
+    """Maps an address to its name, for reverse lookups."""
     subnets: tuple[str, ...] = ()
     stacks: Mapping[str, Names] = field(default_factory=dict[str, Names])
-    """Each stack's own names on this network. For its tasks they take precedence over the same names in other
-    stacks."""
+    """For each stack, the names of its own services on this network. For that stack's tasks, they take
+    precedence over the same names in other stacks.
+    """
 
 
 def zone(table: NetworkTable) -> Zone:
@@ -44,8 +45,9 @@ def zone(table: NetworkTable) -> Zone:
     for member in members:
         if member.healthy:
             healthy.setdefault(member.service_id, []).append(member.address)
-        # Members of a clustered database become healthy only after they have found each other by name. A name that
-        # a starting task shares with a healthy one, such as its slot's, stays with the healthy one.
+        # Starting tasks get their names too, because members of a clustered database become healthy only
+        # after they have found each other by name. If a starting task shares a name with a healthy one, such
+        # as the replica's name `db.1`, the name stays with the healthy task.
         for name in map(str.lower, member.names):
             if member.healthy or (member.stack, name) not in served:
                 add(member.stack, name, [member.address])

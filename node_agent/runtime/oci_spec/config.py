@@ -1,4 +1,6 @@
-"""Builds the whole configuration, including its `linux` section except for devices and resources."""
+"""Builds a container's whole OCI configuration from its sections, including `linux` except for devices and
+resources.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ class Bundle:
     """An OCI configuration without its seccomp section, which `text` inserts as pre-rendered JSON."""
 
     config: Json
-    """`linux` is its last key."""
+    """The OCI configuration. `linux` must be its last key, so that `text` can append the seccomp profile."""
     seccomp: str | None
     """None for unconfined, "" for the default profile, otherwise a profile's content."""
     capabilities: frozenset[str]

@@ -1,4 +1,4 @@
-"""The inputs for building a configuration: the task, the host and the security options."""
+"""The inputs for building a container's OCI configuration: the task, the host and the security options."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class DeviceNode:
 
     path: str
     kind: str
-    """`c` or `b`."""
+    """`c` for a character device, or `b` for a block device."""
     major: int
     minor: int
     mode: int = 0o660
@@ -37,10 +37,10 @@ class Host:
     hard_limits: Mapping[str, int] | None = None
     """The agent's hard limits by RLIMIT name, if it cannot raise them (no CAP_SYS_RESOURCE)."""
     oom_score_adj_min: int = -1000
-    """The lowest value that the agent can set."""
+    """The lowest oom_score_adj that the agent can set."""
     apparmor: bool = False
     apparmor_profile: str = ""
-    """The default profile for containers."""
+    """The name of the default AppArmor profile for containers."""
     sysctls: frozenset[str] = frozenset()
     """Which of DEFAULT_SYSCTLS this kernel has."""
     init: str = ""

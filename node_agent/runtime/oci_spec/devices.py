@@ -57,7 +57,10 @@ def device_nodes(context: Context) -> list[tuple[str, DeviceNode, str]]:
 def _mapped(context: Context, mapping: DeviceMapping, where: str) -> list[tuple[str, DeviceNode]]:
     source, target = mapping.path_on_host, mapping.path_in_container or mapping.path_on_host
     if not source.startswith("/"):
-        raise Invalid(f"{where}: {source!r} is neither a path nor a name: /dev/... or vendor.com/class=name")
+        raise Invalid(
+            f"{where}: {source!r} is neither a device path nor a CDI name: use /dev/... or "
+            "vendor.com/class=name"
+        )
     if not target.startswith("/"):
         raise Invalid(f"{where}: the path in the container, {target!r}, must begin with /")
     if not mapping.permissions or set(mapping.permissions) - set("rwm"):

@@ -1,4 +1,4 @@
-"""Builds the `mounts` section."""
+"""Builds the `mounts` section of a container's OCI configuration."""
 
 from __future__ import annotations
 

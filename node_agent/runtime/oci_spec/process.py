@@ -1,4 +1,6 @@
-"""Builds the `process` section: command, environment, user, capabilities and limits."""
+"""Builds the `process` section of a container's OCI configuration: command, environment, user, capabilities
+and limits.
+"""
 
 from __future__ import annotations
 
@@ -48,10 +50,12 @@ def _groups(gid: int, groups: tuple[int, ...]) -> tuple[int, ...]:
 
 
 def capability_sets(caps: Sequence[str]) -> Json:
-    """Return Docker's sets, with none inheritable or ambient (CVE-2022-24769).
+    """Return the capability sets that Docker gives a container, with none inheritable or ambient
+    (CVE-2022-24769).
 
-    They are the same for every user. execve(2) takes them from a user other than root, except for the program's file
-    capabilities, which under no-new-privileges are granted only if they were permitted before.
+    The sets are the same for every user. For a user other than root, execve(2) drops all capabilities except
+    the program's file capabilities, and under no-new-privileges those are granted only if they were in the
+    permitted set before.
     """
     names = list(caps)
     return {"bounding": names, "effective": names, "permitted": names}
@@ -128,8 +132,9 @@ def _rlimits(context: Context) -> list[Json]:
 
 
 DEFAULT_LIMITS = (Ulimit(name="nofile", soft=1024, hard=524_288),)
-"""Docker's defaults. The agent's own limit is unbounded, which would hang programs that loop over every possible file
-descriptor."""
+"""Docker's default ulimits. The agent's own limit of open files is unbounded, which would hang programs that
+loop over every possible file descriptor.
+"""
 
 
 def _shown(limit: int) -> str:

@@ -1,4 +1,4 @@
-"""Builds the `resources` section: CPU, memory, process and disk limits."""
+"""Builds the `resources` section of a container's OCI configuration: CPU, memory, process and disk limits."""
 
 from __future__ import annotations
 
