@@ -20,7 +20,7 @@ from cli.app import (
     warn,
 )
 from cli.commands.completion import complete
-from cli.lazy import Entry, LazyGroup
+from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import inspection, rows
 from cli.output.table import formatted
 from cli.parsing import values
@@ -48,6 +48,14 @@ if TYPE_CHECKING:
 )
 def service() -> None:
     """Manage services."""
+
+
+_wait_options = option_set(
+    click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for services to converge."),
+    click.option("-q", "--quiet", is_flag=True, help="Suppress progress output."),
+    click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1."),
+)
+"""The options that control how `converge` waits."""
 
 
 async def converge(
@@ -146,9 +154,7 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 
 @service.command()
 @click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the service to converge.")
-@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
-@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@_wait_options
 @connected
 async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
@@ -159,9 +165,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
 
 @service.command()
 @click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the service to converge.")
-@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
-@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@_wait_options
 @connected
 async def promote(client: Client, name: str, **options: Any) -> None:
     """Accept the new version that a service is testing as a canary, and continue its update."""
@@ -183,9 +187,7 @@ def _scale(text: str) -> tuple[str, int]:
 @click.argument(
     "scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...", shell_complete=complete("service")
 )
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
-@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
-@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@_wait_options
 @connected
 async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
     """Scale one or multiple replicated services."""
