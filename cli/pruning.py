@@ -34,7 +34,7 @@ def chosen(filters: Sequence[str], now: float, *, until: bool = True) -> Chosen:
     return pruning.chosen(values.filters(filters), now, until=until)
 
 
-def tell(kind: str, deleted: Sequence[str]) -> None:
+def print_deleted(kind: str, deleted: Sequence[str]) -> None:
     """Print the names of the deleted objects, if any."""
     if deleted:
         click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in deleted))

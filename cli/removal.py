@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 GRACE_PERIOD = 10.0
-PATIENCE = 60.0
+STOP_MARGIN = 60.0
 """Seconds to wait for a container to stop beyond its stop grace period. By then a working node has killed it.
 """
 
@@ -76,10 +76,10 @@ async def until_gone(
 def _stop_timeout(tasks: Sequence[Task]) -> float:
     """Return the number of seconds that the slowest container may take to stop."""
     periods = (each.spec.container.stop_grace_period for each in tasks)
-    return PATIENCE + max((GRACE_PERIOD if each is None else each for each in periods), default=0.0)
+    return STOP_MARGIN + max((GRACE_PERIOD if each is None else each for each in periods), default=0.0)
 
 
-async def heard_of(client: Client, tasks: Sequence[Task]) -> list[Task]:
+async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return the tasks except those on nodes that are down, whose state is unknown."""
     if not tasks:
         return []

@@ -44,15 +44,15 @@ class Attribute:
         """The attribute's key in the Compose file, or "" if the key equals the attribute's Python name."""
 
 
-def _attribute(shape: Any, **said: object) -> Any:
+def _attribute(shape: Any, **properties: object) -> Any:
     """Return a copy of an attribute declaration with the given properties set.
 
     The return type is `Any` because type checkers must see the result as a `Shape`.
     """
     made = Attribute(shape)
     if isinstance(shape, Attribute):
-        said = {name: getattr(shape, name) for name in Attribute.__slots__} | said
-    for name, value in said.items():
+        properties = {name: getattr(shape, name) for name in Attribute.__slots__} | properties
+    for name, value in properties.items():
         setattr(made, name, value)
     return made
 

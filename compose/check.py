@@ -44,8 +44,8 @@ class _Checker:
 
     def _service(self, path: str, node: Node) -> None:
         value = mapping(node)
-        said = any(_said(value.get(key)) for key in ("image", "build", "provider"))
-        if not said and path not in self._mistaken:
+        has_source = any(_is_set(value.get(key)) for key in ("image", "build", "provider"))
+        if not has_source and path not in self._mistaken:
             empty = (
                 f": {image.via} is empty" if (image := value.get("image")) is not None and image.via else ""
             )
@@ -179,10 +179,10 @@ class _Checker:
         """Check the `x-pyswarm` extension: the schedule is complete and the autoscale bounds are consistent."""
         schedule = below(node, "schedule")
         if schedule is not None:
-            said, cron = schedule.get("schedule"), schedule.get("cron")
-            if said is None and cron is None:
+            alias, cron = schedule.get("schedule"), schedule.get("cron")
+            if alias is None and cron is None:
                 self._report.error('key "cron" is missing', f"{path}.schedule", schedule.pos)
-            elif said is not None and cron is not None:
+            elif alias is not None and cron is not None:
                 self._report.error(
                     '"schedule" and "cron" cannot be used together', f"{path}.schedule", cron.pos
                 )
@@ -280,12 +280,12 @@ class _Checker:
             external = node.get("external")
             if external is not None and external.value is True:
                 continue
-            said = [way for way in ways if node.get(way) is not None]
-            if not said and node.get("driver") is None:
+            given = [way for way in ways if node.get(way) is not None]
+            if not given and node.get("driver") is None:
                 self._report.error(f"needs one of {', '.join(ways)}, or external: true", path, node.pos)
-            elif len(said) > 1:
-                names = " and ".join(f'"{way}"' for way in said)
-                self._report.error(f"{names} cannot be used together", path, node.key_position(said[1]))
+            elif len(given) > 1:
+                names = " and ".join(f'"{way}"' for way in given)
+                self._report.error(f"{names} cannot be used together", path, node.key_position(given[1]))
 
     def _external(self, kind: str, entries: Mapping[str, Node]) -> None:
         """Report creation settings, such as `driver`, on networks, volumes, secrets or configs marked
@@ -296,7 +296,7 @@ class _Checker:
             if external is None or external.value is not True:
                 continue
             for key, child in mapping(node).items():
-                if key in ("external", "name", "ipam") or key.startswith("x-") or not _said(child):
+                if key in ("external", "name", "ipam") or key.startswith("x-") or not _is_set(child):
                     continue
                 message = f'"{key}" does not apply to an external resource, which is not created by this file'
                 path, position = f"{child_path(kind, name)}.{key}", node.key_position(key)
@@ -351,7 +351,7 @@ class _Checker:
                 )
 
 
-def _said(node: Node | None) -> bool:
+def _is_set(node: Node | None) -> bool:
     return node is not None and node.value is not None and node.value != ""
 
 

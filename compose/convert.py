@@ -260,9 +260,11 @@ class _Converter:
         """
         job = mode.kind.endswith("-job")
         once = job or name in self._awaited
-        said = deploy.restart_policy
-        if said is not None:
-            condition = _CONDITIONS.get(said.condition, said.condition) or ("on-failure" if once else "any")
+        declared = deploy.restart_policy
+        if declared is not None:
+            condition = _CONDITIONS.get(declared.condition, declared.condition) or (
+                "on-failure" if once else "any"
+            )
             if job and condition == "any":
                 self._report.warn(
                     'a job is not restarted after success: "any" is treated as on-failure',
@@ -271,9 +273,9 @@ class _Converter:
                 condition = "on-failure"
             policy = RestartPolicy(
                 condition=cast(Literal["none", "on-failure", "any"], condition),
-                delay=said.delay,
-                max_attempts=said.max_attempts or 0,
-                window=said.window or None,
+                delay=declared.delay,
+                max_attempts=declared.max_attempts or 0,
+                window=declared.window or None,
             )
         else:
             policy = convert_fields.compose_restart(service.restart, once, job)
@@ -400,19 +402,19 @@ class _Converter:
 
     def _attachments(self, name: str, service: model.Service) -> tuple[NetworkAttachmentSpec, ...]:
         found: list[NetworkAttachmentSpec] = []
-        for key, said in self._networks_of(name).items():
+        for key, settings in self._networks_of(name).items():
             network = self._project.networks.get(key, model.Network())
             if network.external and network.name in OWN_NETWORKS:
                 continue
-            said = said or model.ServiceNetwork()
-            fixed = tuple(part for part in (said.ipv4_address, said.ipv6_address) if part)
+            settings = settings or model.ServiceNetwork()
+            fixed = tuple(part for part in (settings.ipv4_address, settings.ipv6_address) if part)
             if fixed and not convert_fields.single(service):
                 self._report.warn(
                     f"the static address {fixed[0]} can be used by only one task at a time: the service's "
                     "other tasks wait until the address is free",
                     *self._at(name, "networks", key),
                 )
-            names = [*said.aliases, name, *self._link_aliases.get(name, ())]
+            names = [*settings.aliases, name, *self._link_aliases.get(name, ())]
             if service.container_name:
                 names.append(service.container_name)
             found.append(
@@ -420,12 +422,12 @@ class _Converter:
                     target=self._scoped(key, network.name),
                     aliases=tuple(dict.fromkeys(names)),
                     addresses=fixed,
-                    driver_opts=said.driver_opts,
-                    mac_address=said.mac_address,
-                    priority=said.priority,
-                    gw_priority=said.gw_priority,
-                    interface_name=said.interface_name,
-                    link_local=tuple(said.link_local_ips),
+                    driver_opts=settings.driver_opts,
+                    mac_address=settings.mac_address,
+                    priority=settings.priority,
+                    gw_priority=settings.gw_priority,
+                    interface_name=settings.interface_name,
+                    link_local=tuple(settings.link_local_ips),
                 )
             )
         return self._with_macs(name, service, sorted(found, key=lambda attachment: attachment.target))

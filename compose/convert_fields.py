@@ -33,8 +33,8 @@ from pyswarm.validation import capabilities
 
 def count(service: model.Service) -> int:
     """Return the number of tasks that a service requests."""
-    said = service.deploy.replicas if service.deploy is not None else None
-    return next((each for each in (said, service.scale) if each is not None), 1)
+    replicas = service.deploy.replicas if service.deploy is not None else None
+    return next((each for each in (replicas, service.scale) if each is not None), 1)
 
 
 def single(service: model.Service) -> bool:
@@ -247,7 +247,7 @@ def security(options: Sequence[str]) -> tuple[bool, tuple[str, ...]]:
 
 def device_requests(service: model.Service) -> tuple[DeviceRequest, ...]:
     deploy = service.deploy
-    said = [*service.gpus, *(deploy.resources.reservations.devices if deploy is not None else [])]
+    requests = [*service.gpus, *(deploy.resources.reservations.devices if deploy is not None else [])]
     gpus = len(service.gpus)
     return tuple(
         DeviceRequest(
@@ -257,7 +257,7 @@ def device_requests(service: model.Service) -> tuple[DeviceRequest, ...]:
             capabilities=tuple(request.capabilities) or (("gpu",) if index < gpus else ()),
             options=request.options,
         )
-        for index, request in enumerate(said)
+        for index, request in enumerate(requests)
     )
 
 

@@ -140,8 +140,8 @@ def _beneath(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
 
     The service's own entries take precedence.
     """
-    said = service.get(key) or Node({}, service.pos)
-    return service.having({key: Node({**entries, **mapping(said)}, said.pos, said.keys)})
+    own = service.get(key) or Node({}, service.pos)
+    return service.having({key: Node({**entries, **mapping(own)}, own.pos, own.keys)})
 
 
 class _Layer:
@@ -269,14 +269,14 @@ class _Loader:
                 self._variables.setdefault(variable.name, variable)
         return found
 
-    def _name(self, said: str | None, found: Sequence[Node]) -> str:
+    def _name(self, given: str | None, found: Sequence[Node]) -> str:
         """Return the project's name: the given one, else COMPOSE_PROJECT_NAME, else the last file's `name:`, else the
         directory's name."""
-        said = said or self._environment.get("COMPOSE_PROJECT_NAME")
-        if said:
-            if not _NAME.match(said):
-                raise refusal(_bad_name(said))
-            return said
+        given = given or self._environment.get("COMPOSE_PROJECT_NAME")
+        if given:
+            if not _NAME.match(given):
+                raise refusal(_bad_name(given))
+            return given
         named = [node for document in found if (node := document.get("name")) is not None]
         if named:
             node = interpolate(named[-1], self._environment, Report(), "name")
@@ -437,9 +437,9 @@ class _Loader:
                 self._report.error(message, path, item.pos)
                 return None
         files = [absolute(item.text(), layer.directory, self._home) for item in paths]
-        said = entry.get("project_directory")
-        if said is not None and said.text():
-            directory = absolute(said.text(), layer.directory, self._home)
+        given = entry.get("project_directory")
+        if given is not None and given.text():
+            directory = absolute(given.text(), layer.directory, self._home)
         else:
             directory = str(Path(files[0]).parent)
         environment = self._included_environment(entry, directory, layer)
@@ -460,9 +460,9 @@ class _Loader:
     def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
         """Return the variables for interpolating included files. The including project's variables override the
         include's own."""
-        said = [item.text() for item in sequence(entry.get("env_file"))]
-        files = [absolute(file, layer.directory, self._home) for file in said if file != "/dev/null"]
-        if not said:
+        given = [item.text() for item in sequence(entry.get("env_file"))]
+        files = [absolute(file, layer.directory, self._home) for file in given if file != "/dev/null"]
+        if not given:
             default = Path(directory) / ".env"
             files = [str(default)] if self._disk.is_file(str(default)) else []
         if not files:

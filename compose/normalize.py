@@ -60,8 +60,8 @@ def _named(node: Node, project: str) -> Node:
     """
     entries = dict(mapping(node))
     for key, child in entries.items():
-        said, external = child.get("name"), child.get("external")
-        if said is None or not said.value:
+        given, external = child.get("name"), child.get("external")
+        if given is None or not given.value:
             outside = external is not None and external.value is True
             entries[key] = child.having({"name": Node(key if outside else f"{project}_{key}", child.pos)})
     return node.replaced(entries)
@@ -144,15 +144,15 @@ def implied_dependencies(service: Mapping[str, Node]) -> dict[str, tuple[str, Po
 
 def _dependencies(service: Mapping[str, Node]) -> Node | None:
     implied = implied_dependencies(service)
-    said = service.get("depends_on")
-    if not implied and said is None:
+    declared = service.get("depends_on")
+    if not implied and declared is None:
         return None
-    entries = dict(mapping(said))
-    keys = dict(said.keys or {}) if said is not None else {}
+    entries = dict(mapping(declared))
+    keys = dict(declared.keys or {}) if declared is not None else {}
     for name, (key, position) in implied.items():
         if name not in entries:
             settings = _IMPLIED_VOLUMES if key == "volumes_from" else _IMPLIED
             entries[name] = lift(settings, Node(None, position, None, "", key))
             keys[name] = position
-    position = said.pos if said is not None else next(iter(implied.values()))[1]
+    position = declared.pos if declared is not None else next(iter(implied.values()))[1]
     return Node(entries, position, keys)

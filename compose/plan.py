@@ -201,8 +201,8 @@ def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
         ("config", request.configs),
     )
     for kind, specs in asked:
-        said = [action for action in answer.actions if action.kind == kind and action.action != "remove"]
-        for spec, action in zip(specs, said, strict=True):
+        actions = [action for action in answer.actions if action.kind == kind and action.action != "remove"]
+        for spec, action in zip(specs, actions, strict=True):
             found[kind, spec.name] = Version(name=action.name, id=action.id)
     return found
 
@@ -295,10 +295,10 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         fields = diff(labels, dict(spec.labels), "labels")
         action: Action = "update" if fields else "unchanged"
         return Change(action=action, kind=kind, name=spec.name, id=known.id, fields=fields, spec=spec)
-    former = [object_ for object_ in objects if _base_name(object_) == spec.name]
-    if not former:
+    existing = [object_ for object_ in objects if _base_name(object_) == spec.name]
+    if not existing:
         return Change(action="create", kind=kind, name=spec.name, spec=spec)
-    latest = max(former, key=lambda object_: (object_.meta.created_at, object_.id))
+    latest = max(existing, key=lambda object_: (object_.meta.created_at, object_.id))
     return Change(
         action="replace",
         kind=kind,

@@ -51,11 +51,11 @@ def table() -> str:
             rows.append(f"| `{path}` | {kind}{support.text} |")
         elif not _idle_above(path):
             plain += 1
-    said = (
+    introduction = (
         f"{plain} attributes of the Compose Specification work as specified. The following work differently "
         "or not at all:"
     )
-    return "\n".join([said, "", *rows])
+    return "\n".join([introduction, "", *rows])
 
 
 def _idle_above(path: str) -> bool:

@@ -120,22 +120,22 @@ def begin(
     """Determine the inputs of the project that `files` describe or, without files, of the one found by searching.
 
     Raises ComposeErrors if there is no Compose file, or an env file is missing or malformed."""
-    said = [Path(path).absolute() for path in env_files]
+    given = [Path(path).absolute() for path in env_files]
     first = _directory(files, project_directory)
-    environment = load_environment(first, said, environ, disk)
+    environment = load_environment(first, given, environ, disk)
     if not files:
         named = environment.get("COMPOSE_FILE")
         files = find_files(Path.cwd() if named else first, environment)
     directory = _directory(files, project_directory)
-    if directory != first and not said and not environ.get("COMPOSE_ENV_FILES"):
+    if directory != first and not given and not environ.get("COMPOSE_ENV_FILES"):
         environment = load_environment(directory, (), environment, disk)
     return Start(tuple(str(file) for file in files), directory, environment)
 
 
-def _directory(files: Sequence[Path | str], said: Path | None) -> str:
+def _directory(files: Sequence[Path | str], given: Path | None) -> str:
     """Return the project's directory: the given one, else that of the first file, else the working directory."""
-    if said is not None:
-        return str(said.absolute())
+    if given is not None:
+        return str(given.absolute())
     for file in files:
         if str(file) != "-":
             return os.path.normpath(str(Path(file).absolute().parent))

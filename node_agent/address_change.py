@@ -28,7 +28,7 @@ _ANSWER = 1.0
 """Timeout in seconds for testing the connection to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
 """Name prefixes of the interfaces that serve containers and virtual machines."""
-LOOKS = {"worker": 1, "manager": 5}
+CONFIRMATIONS = {"worker": 1, "manager": 5}
 """How many checks in a row must confirm the new address before a node switches to it. An interface that has just come
 up has no address yet. Managers wait longer, because the other nodes must be reconfigured."""
 

@@ -60,7 +60,7 @@ class Fence:
         with suppress(OSError, ValueError):
             self._since = float((directory / HEARD).read_text())
 
-    def hear(self) -> None:
+    def record_contact(self) -> None:
         """Record the current time as the last contact with a manager."""
         self._since = uptime()
         self._write(HEARD, str(self._since))

@@ -27,7 +27,7 @@ from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)
 
-LOOK = 60.0
+CHECK_PERIOD = 60.0
 """Seconds between checks of the certificate's age and of whether the running daemons match the role."""
 RETRY = 1.0
 KNOWN_PERIOD = 5.0
@@ -71,7 +71,7 @@ class Identity:
 
     async def run(self) -> None:
         while True:
-            pause = LOOK
+            pause = CHECK_PERIOD
             self._wakeup.clear()
             try:
                 await self._step()
@@ -191,11 +191,11 @@ def wanted_role(node: Node | None, now: str) -> str:
     return node.spec.role
 
 
-def with_trust(said: NodeDescription, config: NodeConfig) -> NodeDescription:
+def with_trust(description: NodeDescription, config: NodeConfig) -> NodeDescription:
     """Return the description with the issuer of the node's current certificate and the root CAs that it trusts."""
     roots, cert = config.cert("ca.pem"), config.cert("node.pem")
     return replace(
-        said,
+        description,
         root_ca=roots.decode(),
         certificate_issuer=pki.issuer_id(cert, roots),
         store_roots=_store_roots(config, roots),
@@ -222,5 +222,5 @@ async def keep_known(session: Session, config: Callable[[], NodeConfig]) -> None
     check, because they may have changed and changed back in between."""
     while True:
         await asyncio.sleep(in_step(KNOWN_PERIOD))
-        if session.said is not None and with_trust(session.said, config()) != session.said:
+        if session.reported is not None and with_trust(session.reported, config()) != session.reported:
             session.reconnect()

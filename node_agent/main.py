@@ -193,9 +193,9 @@ class Agent:
     async def _heartbeat(self) -> bool:
         return self._current_session is not None and await self._current_session.heartbeat()
 
-    def _heard(self) -> None:
-        self._fence.hear()
-        self._managers.heard()
+    def _on_manager_contact(self) -> None:
+        self._fence.record_contact()
+        self._managers.record_contact()
 
     def _report(self, update: TaskStatusUpdate) -> None:
         self._outbox.put(update)
@@ -261,7 +261,7 @@ class Agent:
             on_data_port=self._on_data_port,
             manager_addresses=self._manager_addresses,
             refused=self._record_registration_error,
-            heard=self._heard,
+            on_contact=self._on_manager_contact,
         )
         self._identity = Identity(
             config=lambda: self._config,
@@ -306,14 +306,14 @@ class Agent:
 
     async def _follow_address(self) -> None:
         found: Mapping[str, Any] = {}
-        looks = 0
+        confirmations = 0
         while True:
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
-            former, found = found, {}
+            previous, found = found, {}
             if not address_change.is_here(self._config.data_path_addr):
                 found = await asyncio.to_thread(address_change.other_addresses, self._config)
-            looks = looks + 1 if found and found == former else 0
-            if looks >= address_change.LOOKS[self._config.role]:
+            confirmations = confirmations + 1 if found and found == previous else 0
+            if confirmations >= address_change.CONFIRMATIONS[self._config.role]:
                 self._keep(**found)
                 address_change.restart_daemons(self._config)
 
@@ -500,7 +500,7 @@ class Agent:
             await asyncio.sleep(in_step(SUBNETS_PERIOD))
             with contextlib.suppress(PyswarmError):
                 subnets = await asyncio.to_thread(self._network.machine_subnets)
-                if session.said is not None and subnets_differ(session.said.subnets, subnets):
+                if session.reported is not None and subnets_differ(session.reported.subnets, subnets):
                     session.update_description()
 
     async def _follow_health(self, session: Session) -> None:
@@ -508,7 +508,7 @@ class Agent:
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
-                await self._health.look(session.clock_offset)
+                await self._health.check_if_due(session.clock_offset)
             found = self._health.findings()
             if {(f.check, f.severe) for f in found} != {
                 (f.check, f.severe) for f in self._description.findings

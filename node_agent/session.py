@@ -65,7 +65,7 @@ network tables.
 """
 STATS_PERIOD = 5.0
 RPC_TIMEOUT = 5.0
-FAREWELL = 3.0
+SHUTDOWN_ACK_TIMEOUT = 3.0
 """Seconds that a node which is shutting down waits for a manager's acknowledgement."""
 MANAGER_TIMEOUT = 10.0
 """Seconds to wait for a manager's first response before trying the next manager."""
@@ -160,7 +160,7 @@ class Session:
         on_data_port: Callable[[int], None] = lambda port: None,
         manager_addresses: Callable[[], tuple[str, str]] = lambda: ("", ""),
         refused: Callable[[PyswarmError], None] = lambda reason: None,
-        heard: Callable[[], None] = lambda: None,
+        on_contact: Callable[[], None] = lambda: None,
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
     ) -> None:
@@ -168,7 +168,7 @@ class Session:
 
         `registered`: called with the manager's address when a session starts, and with "" when it ends.
         `refused`: called with the reason when no manager accepted the registration.
-        `heard`: called whenever a manager responds.
+        `on_contact`: called whenever a manager responds.
         `on_node`: called with this node's record and the roots to trust, as they arrive.
         `on_data_port`: called with the UDP port for overlay traffic between nodes.
         `manager_addresses`: returns the join and API addresses of the manager on this node."""
@@ -190,7 +190,7 @@ class Session:
         self._on_data_port = on_data_port
         self._manager_addresses = manager_addresses
         self._refused = refused
-        self._heard = heard
+        self._on_contact = on_contact
         self._current: tuple[Stub, str] | None = None
         """The connection and the session id, while a session is open."""
         self._begun: float | None = None
@@ -204,7 +204,7 @@ class Session:
         """Set this event to end the session that is open or being opened."""
         self.clock_offset = 0.0
         """Lower bound, in seconds, on how far this machine's clock is ahead of the manager's (behind, if negative)."""
-        self.said: NodeDescription | None = None
+        self.reported: NodeDescription | None = None
         """The node description last reported in the current session."""
         self._going_down = False
         self._warned = asyncio.Event()
@@ -276,15 +276,15 @@ class Session:
                 first = await self._first(manager, messages)
                 self._take(first)
                 self._begun = self._clock.monotonic()
-                self._heard()
+                self._on_contact()
                 log.info("registered with manager %s", manager)
                 self._registered(manager)
-                self.said = request.description
+                self.reported = request.description
                 if request.going_down:
                     self._warned.set()
                 await self._serve(stub, first, messages, self._ending, near=manager == api_addr)
         finally:
-            self.said = self._ending = None
+            self.reported = self._ending = None
             self._registered("")
             await connection.close(None)
 
@@ -340,17 +340,17 @@ class Session:
 
     async def announce_restart(self) -> None:
         """Tell the managers that the agent is about to exit and leaves its containers running."""
-        await _at_most(FAREWELL, self.heartbeat(restarting=True))
+        await _at_most(SHUTDOWN_ACK_TIMEOUT, self.heartbeat(restarting=True))
 
     async def go_down(self) -> None:
         """Notify the managers that this machine is shutting down, and wait for their response or a timeout."""
         self._going_down = True
         self.reconnect("this machine is shutting down")
-        await _at_most(FAREWELL, self._warned.wait())
+        await _at_most(SHUTDOWN_ACK_TIMEOUT, self._warned.wait())
 
     async def leave(self) -> None:
         """Send the pending reports, notify the managers that nothing runs here any more, and make `run` return."""
-        await _at_most(FAREWELL, self._outbox.confirmed())
+        await _at_most(SHUTDOWN_ACK_TIMEOUT, self._outbox.confirmed())
         self._left = True
         if self._current is not None:
             with suppress(PyswarmError):
@@ -430,7 +430,7 @@ class Session:
             if response.now:  # the manager read its clock between the request and the response
                 self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
             self._period = response.period
-            self._heard()
+            self._on_contact()
 
     async def _assignments(self, stub: Stub, session: str) -> None:
         expected = 0
@@ -469,7 +469,7 @@ class Session:
             self._description_changed.clear()
             request = UpdateStatusRequest(session_id=first.session_id, description=self._describe())
             await stub.unary("Dispatcher.UpdateStatus", request)
-            self.said = request.description
+            self.reported = request.description
 
     async def _report_stats(self, stub: Stub, session: str) -> None:
         while True:

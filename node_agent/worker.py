@@ -165,8 +165,8 @@ class Worker:
     def outcomes(self, task_id: str) -> tuple[int, int]:
         """Return the number of health checks run for a task, and how many of them failed."""
         supervisor = self._supervisors.get(task_id)
-        well, failed = supervisor.health.outcomes if supervisor is not None else (0, 0)
-        return well + failed, failed
+        passed, failed = supervisor.health.outcomes if supervisor is not None else (0, 0)
+        return passed + failed, failed
 
     def tasks(self) -> Mapping[str, Task]:
         """Return the assigned tasks with their current status, by id."""

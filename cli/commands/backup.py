@@ -76,13 +76,13 @@ async def _append_data(client: Client, file: Path, passphrase: str, images: bool
     from cli.backups import volumes as volume_backup
     from manager.store.backup_images import adding
 
-    said: list[str] = []
+    counts: list[str] = []
     with adding(file, passphrase) as writer:
         if images:
-            said.append(f"{len(await image_backup.save(client, writer))} images")
+            counts.append(f"{len(await image_backup.save(client, writer))} images")
         if volumes:
-            said.append(f"{len(await volume_backup.save(client, writer))} volumes")
-    return " and ".join(said)
+            counts.append(f"{len(await volume_backup.save(client, writer))} volumes")
+    return " and ".join(counts)
 
 
 def _passphrase(file: Path) -> str:

@@ -358,8 +358,8 @@ def leave(force: bool, purge: bool) -> None:
 
     app = current_app()
     announce = partial(confirm_loss, force=force)
-    for untold in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge, announce=announce):
-        warn(untold)
+    for warning in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge, announce=announce):
+        warn(warning)
     click.echo("Node left the swarm.")
 
 

@@ -356,7 +356,7 @@ async def prune(
     asked = await unused(client, everything, chosen)
     answers = await _on_each(client, await targets(client, node, all_nodes), asked)
     deleted = [name for answer in answers for name in answer.get("deleted") or ()]
-    pruning.tell("Images", [f"deleted: {name}" for name in deleted])
+    pruning.print_deleted("Images", [f"deleted: {name}" for name in deleted])
     reclaimed = sum(int(answer.get("reclaimed") or 0) for answer in answers)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
 

@@ -22,7 +22,7 @@ from pyswarm.remote import node_client
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-Look = Callable[[str], Awaitable[Struct]]
+Lookup = Callable[[str], Awaitable[Struct]]
 KINDS = ("container", "image", "network", "volume", "node", "service", "task", "secret", "config")
 
 
@@ -34,9 +34,9 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
     """Return low-level information on objects of any kind."""
-    looks = _lookups(client)
-    any_kind = {**looks, "task": _task_with_container(looks)}
-    chosen = [looks[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
+    lookups = _lookups(client)
+    any_kind = {**lookups, "task": _task_with_container(lookups)}
+    chosen = [lookups[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
 
     async def fetch(ref: str) -> Struct:
         return await _first(ref, chosen, kind or "object")
@@ -51,37 +51,37 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
 @connected
 async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more containers."""
-    look = _lookups(client)["container"]
-    await inspection.inspect(names, look, lambda found: found, format, strict=True)
+    lookup = _lookups(client)["container"]
+    await inspection.inspect(names, lookup, lambda found: found, format, strict=True)
 
 
-def _task_with_container(looks: Mapping[str, Look]) -> Look:
+def _task_with_container(lookups: Mapping[str, Lookup]) -> Lookup:
     """Return a lookup function whose result combines a container's fields with its task's.
 
     A container and its task share an id, and users' `--format` templates refer to fields of either.
     """
 
-    async def look(ref: str) -> Struct:
-        task = await looks["task"](ref)
-        return Struct({**task, **await looks["container"](str(task["ID"]))}, zero=task.zero)
+    async def lookup(ref: str) -> Struct:
+        task = await lookups["task"](ref)
+        return Struct({**task, **await lookups["container"](str(task["ID"]))}, zero=task.zero)
 
-    return look
+    return lookup
 
 
-async def _first(ref: str, looks: Sequence[Look], what: str) -> Struct:
+async def _first(ref: str, lookups: Sequence[Lookup], what: str) -> Struct:
     """Look `ref` up as each kind of object, in Docker's order, and return the first match.
 
     Raises NotFound if nothing matches.
     """
-    for look in looks:
+    for lookup in lookups:
         try:
-            return await look(ref)
+            return await lookup(ref)
         except NotFound:
             continue
     raise NotFound(f"no such {what}: {ref}")
 
 
-def _lookups(client: Client) -> Mapping[str, Look]:
+def _lookups(client: Client) -> Mapping[str, Lookup]:
     async def container(ref: str) -> Struct:
         from engine_api.containers import logs_stats as containers
         from engine_api.containers import view

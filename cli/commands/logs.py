@@ -94,12 +94,12 @@ async def logs(
         prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
     threshold = Threshold(level) if level else None
 
-    def grave(message: LogMessage) -> bool:
+    def severe_enough(message: LogMessage) -> bool:
         source = message.task_id, message.stream
         return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
 
     async for message in client.logs(request):
-        if message.warning or (grave(message) and wanted.search(message.data)):
+        if message.warning or (severe_enough(message) and wanted.search(message.data)):
             show(message, prefix, timestamps)
 
 

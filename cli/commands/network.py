@@ -259,4 +259,4 @@ async def prune_unused(client: Client, chosen: pruning.Chosen, failures: inspect
         with failures.kept():
             await client.remove("network", found.id)
             removed.append(found.spec.name)
-    pruning.tell("Networks", removed)
+    pruning.print_deleted("Networks", removed)

@@ -165,7 +165,7 @@ async def prune(
     if plan is not None:
         answers.append(("Volumes", await carry_out(client, plan, failures.kept)))
     for kind, answer in answers:
-        pruning.tell(kind, answer["deleted"])
+        pruning.print_deleted(kind, answer["deleted"])
     reclaimed = sum(answer["reclaimed"] for _, answer in answers)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
     failures.finish()

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from pyswarm.objects import Cluster, Node
     from pyswarm.specs import ExternalCA
 
-LOOK = 0.2
+POLL_INTERVAL = 0.2
 """Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
 """Seconds to wait for an unlocked manager to become ready while it shows no activity."""
 BAR = 40
-FEW = 5
+MAX_NAMED_NODES = 5
 """The progress display names the nodes that have not rotated yet only if there are at most this many."""
 UNLOCK_HINT = """To unlock a swarm manager after it restarts, run the `pyswarm unlock`
 command and provide the following key:
@@ -107,7 +107,7 @@ def shown(rotation: Rotation) -> str:
         f"  waiting for {name}, which is down: if it does not come back, run `pyswarm node rm {name}`"
         for name in rotation.waiting
     ]
-    if 0 < len(rotation.behind) <= FEW:
+    if 0 < len(rotation.behind) <= MAX_NAMED_NODES:
         lines.append(f"  not rotated yet: {', '.join(rotation.behind)}")
     return "\n".join(lines)
 
@@ -257,4 +257,4 @@ async def _wait_until_unlocked(app: App) -> None:
         except (Locked, Unavailable) as error:
             if deadline.expired():
                 raise Unavailable(f"the manager was unlocked but is not responding yet: {error}") from None
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(POLL_INTERVAL)

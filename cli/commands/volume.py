@@ -422,6 +422,6 @@ async def prune(client: Client, everything: bool, filters: tuple[str, ...], forc
         return
     failures = inspection.Failures()
     done = await carry_out(client, plan, failures.kept)
-    pruning.tell("Volumes", done["deleted"])
+    pruning.print_deleted("Volumes", done["deleted"])
     click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
     failures.finish()

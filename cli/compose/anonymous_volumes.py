@@ -35,9 +35,9 @@ async def kept(scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, re
     declared = dict(
         zip(images, await asyncio.gather(*(_declared(scope, id) for id in images.values())), strict=True)
     )
-    former = {each.spec.name: each.spec for each in scope.services}
+    previous = {each.spec.name: each.spec for each in scope.services}
     services = tuple(
-        with_names(each, former.get(each.name), declared.get(each.task.container.image, ()), renew=renew)
+        with_names(each, previous.get(each.name), declared.get(each.task.container.image, ()), renew=renew)
         for each in specs.services
     )
     return replace(specs, services=services)
@@ -50,7 +50,7 @@ async def _declared(scope: Scope, image: str) -> Collection[str]:
 
 
 def with_names(
-    spec: ServiceSpec, former: ServiceSpec | None, declared: Collection[str], *, renew: Renewed = "never"
+    spec: ServiceSpec, previous: ServiceSpec | None, declared: Collection[str], *, renew: Renewed = "never"
 ) -> ServiceSpec:
     """Return the spec with generated names for its anonymous volumes.
 
@@ -58,15 +58,15 @@ def with_names(
     """
     known = {
         each.target: each.source
-        for each in (former.task.container.mounts if former is not None else ())
+        for each in (previous.task.container.mounts if previous is not None else ())
         if ANONYMOUS in each.volume_labels
     }
-    if former is not None and not known and former.task == spec.task:
+    if previous is not None and not known and previous.task == spec.task:
         # The service was deployed before anonymous volumes got names. Do not recreate its containers just to
         # add them.
         return spec
     same = _named(spec, known, declared)
-    changed = former is None or former.task != same.task
+    changed = previous is None or previous.task != same.task
     return _named(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same
 
 

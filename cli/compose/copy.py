@@ -14,7 +14,7 @@ import click
 
 from cli.commands.execute import output
 from cli.compose.files import settings
-from cli.compose.session import ComposeCommand, Scope, in_project, say
+from cli.compose.session import ComposeCommand, Scope, in_project, report_step
 from cli.compose.state import containers
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.host.unpacking import unpack_data
@@ -61,7 +61,7 @@ async def cp(
 ) -> None:
     """Copy files/folders between a service container and the local filesystem. The container needs `tar`."""
     service, inside, here, into = parse(source, target)
-    say("Service", service, f"Copying {source} to {target}")
+    report_step("Service", service, f"Copying {source} to {target}")
     tasks = _targets(scope, service, index, everything and into)
     if settings().dry_run:
         return

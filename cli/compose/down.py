@@ -13,7 +13,7 @@ from cli.compose.images import build_all_services
 from cli.compose.provider import providers
 from cli.compose.provider import run as provide
 from cli.compose.services import discard, halt
-from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
+from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.state import containers, is_one_off, short_name
 from cli.compose.wait import signal_tasks
 from cli.parsing import values
@@ -84,7 +84,7 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
     ]
     for kind, ref, name in kinds:
         if settings().dry_run:
-            say(kind.capitalize(), name, "Removing")
+            report_step(kind.capitalize(), name, "Removing")
             continue
         try:
             await client.remove(kind, ref)
@@ -95,7 +95,7 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
                 raise
             note(f"{kind} {name} was not removed: {error}")
             continue
-        say(kind.capitalize(), name, "Removed")
+        report_step(kind.capitalize(), name, "Removed")
 
 
 def _mounted_as_external(scope: Scope) -> set[str]:
@@ -118,12 +118,12 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
         if each.spec.labels.get(STACK_LABEL) != scope.name:
             continue
         if reason := kept_by_down(each, declared, external):
-            say("Volume", each.spec.name, f"Kept: {reason}")
+            report_step("Volume", each.spec.name, f"Kept: {reason}")
             continue
-        say("Volume", each.spec.name, "Removing")
+        report_step("Volume", each.spec.name, "Removing")
         if not settings().dry_run:
             await remove_volume(scope.client, each)
-            say("Volume", each.spec.name, "Removed")
+            report_step("Volume", each.spec.name, "Removed")
 
 
 async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
@@ -132,7 +132,7 @@ async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
     if which == "local":
         names = [each for each in names if _has_generated_name(scope, each)]
     for name in names:
-        say("Image", name, "Removing")
+        report_step("Image", name, "Removing")
         if settings().dry_run:
             continue
         try:
@@ -142,7 +142,7 @@ async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
         except PyswarmError as error:
             note(f"image {name} was not removed: {error}")
             continue
-        say("Image", name, "Removed")
+        report_step("Image", name, "Removed")
 
 
 def _has_generated_name(scope: Scope, image: str) -> bool:
@@ -189,10 +189,10 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
         if not each.runs or each.task.status.paused == paused:
             continue
         if settings().dry_run:
-            say("Container", each.name, verb)
+            report_step("Container", each.name, verb)
             continue
         await node_client.ask(scope.client, Pause(task=each.task.id, paused=paused), node=each.task.node_id)
-        say("Container", each.name, f"{verb.removesuffix('ing')}ed")
+        report_step("Container", each.name, f"{verb.removesuffix('ing')}ed")
 
 
 @click.command(cls=ComposeCommand)
@@ -210,7 +210,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
         warn("no container to kill")
     if settings().dry_run:
         for each in running:
-            say("Container", each.name, "Killing")
+            report_step("Container", each.name, "Killing")
         return
     by_id = {each.id: each for each in chosen}
     if name.upper().removeprefix("SIG") in ("KILL", "9"):
@@ -221,7 +221,7 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
     reached = await signal_tasks(scope, [each.task for each in running], name)
     for each in running:
         if each.task.id in reached:
-            say("Container", each.name, "Killed")
+            report_step("Container", each.name, "Killed")
     if remove_orphans:
         await discard(scope, [each for each in scope.orphans() if not is_one_off(each)])
 

@@ -11,7 +11,7 @@ from cli.compose.files import Settings, Sources, explained, remember, show_warni
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 
-_UP, _LOOK, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
+_UP, _PS, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
 _IMAGES = "cli.compose.images"
 _ENTRIES = {
     "attach": Entry(
@@ -24,15 +24,15 @@ _ENTRIES = {
     "cp": Entry("cli.compose.copy:cp", "Copy files between a service container and this machine"),
     "create": Entry(f"{_UP}:create", "Create services without starting them"),
     "down": Entry("cli.compose.down:down", "Stop and remove containers, networks"),
-    "events": Entry(f"{_LOOK}:events", "Receive real time events from containers"),
+    "events": Entry(f"{_PS}:events", "Receive real time events from containers"),
     "exec": Entry(f"{_RUN}:exec_command", "Execute a command in a running container"),
     "images": Entry(f"{_IMAGES}:images", "List images used by the created containers"),
     "kill": Entry("cli.compose.down:kill", "Force stop service containers"),
     "logs": Entry("cli.compose.logs:logs", "View output from containers"),
-    "ls": Entry(f"{_LOOK}:list_projects", "List running compose projects"),
+    "ls": Entry(f"{_PS}:list_projects", "List running compose projects"),
     "pause": Entry("cli.compose.down:pause", "Pause services"),
-    "port": Entry(f"{_LOOK}:port", "Print the public port for a port binding"),
-    "ps": Entry(f"{_LOOK}:ps", "List containers"),
+    "port": Entry(f"{_PS}:port", "Print the public port for a port binding"),
+    "ps": Entry(f"{_PS}:ps", "List containers"),
     "pull": Entry(f"{_IMAGES}:pull", "Pull service images"),
     "push": Entry(f"{_IMAGES}:push", "Push service images"),
     "restart": Entry(f"{_UP}:restart", "Restart service containers"),
@@ -42,12 +42,12 @@ _ENTRIES = {
     "start": Entry(f"{_UP}:start", "Start services"),
     "stats": Entry("cli.compose.stats:stats", "Display the resource usage of containers"),
     "stop": Entry("cli.compose.down:stop", "Stop services"),
-    "top": Entry(f"{_LOOK}:top", "Display the running processes"),
+    "top": Entry(f"{_PS}:top", "Display the running processes"),
     "unpause": Entry("cli.compose.down:unpause", "Unpause services"),
     "up": Entry(f"{_UP}:up", "Create and start containers"),
-    "version": Entry(f"{_LOOK}:version", "Show the version information"),
-    "volumes": Entry(f"{_LOOK}:volumes", "List volumes"),
-    "wait": Entry(f"{_LOOK}:wait", "Block until containers of services stop"),
+    "version": Entry(f"{_PS}:version", "Show the version information"),
+    "volumes": Entry(f"{_PS}:volumes", "List volumes"),
+    "wait": Entry(f"{_PS}:wait", "Block until containers of services stop"),
     "watch": Entry("cli.compose.watch:watch", "Rebuild or refresh containers when files are updated"),
 }
 REFUSED = {

@@ -12,7 +12,7 @@ from cli import credentials
 from cli.app import warn
 from cli.compose.files import settings
 from cli.compose.local import checked, closure, only
-from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, say, specs_of
+from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
 from cli.compose.state import containers
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
@@ -51,16 +51,16 @@ async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = F
     from cli.commands.stack_deploy import build_one
 
     async def build(each: Build) -> None:
-        say("Image", each.image, "Building")
+        report_step("Image", each.image, "Building")
         if not settings().dry_run:
             await build_one(scope.client, each, quiet=quiet or not _for_humans(), node=await scope.node())
-            say("Image", each.image, "Built")
+            report_step("Image", each.image, "Built")
 
     await run_builds(builds, build)
 
 
 async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
-    say("Image", reference, "Pulling")
+    report_step("Image", reference, "Pulling")
     if settings().dry_run:
         return
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
@@ -70,7 +70,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
         async with activity(f"Pulling {reference}", scope.app.clock) as show:
             await node_client.ask(scope.client, replace(asked, bars=True), node=await scope.node(), say=show)
     if not quiet:
-        say("Image", reference, "Pulled")
+        report_step("Image", reference, "Pulled")
 
 
 def _for_humans() -> bool:
@@ -109,8 +109,8 @@ async def prepare(
     await build_images(scope, wanted, quiet=quiet_build)
     built = {values.tagged(each.image) for each in specs.builds}
     for image in sorted(set(found) - built):
-        said = _policy(specs, image) if pull in ("policy", "build") else pull
-        if said == "always" or (not found[image] and said != "never"):
+        effective = _policy(specs, image) if pull in ("policy", "build") else pull
+        if effective == "always" or (not found[image] and effective != "never"):
             await pull_image(scope, image, quiet_pull)
         elif not found[image]:
             raise NotFound(f"no such image: {image}: it is not on the node, and the pull policy is never")
@@ -253,7 +253,7 @@ async def push(
     specs = _selected(scope, names, include_deps)
     for each in build_all_services(specs.builds):
         if not scope.loaded().services[each.service].image:
-            say("Service", each.service, "Skipped: it has no `image` name to push to")
+            report_step("Service", each.service, "Skipped: it has no `image` name to push to")
             continue
         for image in dict.fromkeys((each.image, *each.tags)):
             try:
@@ -266,12 +266,12 @@ async def push(
 
 async def _push(scope: Scope, image: str) -> None:
     reference = values.tagged(image)
-    say("Image", reference, "Pushing")
+    report_step("Image", reference, "Pushing")
     if settings().dry_run:
         return
     asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
     await node_client.ask(scope.client, asked, node=await scope.node())
-    say("Image", reference, "Pushed")
+    report_step("Image", reference, "Pushed")
 
 
 @click.command(cls=ComposeCommand)

@@ -148,12 +148,12 @@ def _labels(stack: str, service: str, one_off: bool) -> dict[str, str]:
 
 
 def _order(
-    said: Literal["stop-first", "start-first"], ports: Sequence[PortConfig]
+    order: Literal["stop-first", "start-first"], ports: Sequence[PortConfig]
 ) -> Literal["stop-first", "start-first"]:
     """Return the update order, forcing stop-first if a fixed port is published, since two containers cannot
     bind the same host port.
     """
-    return "stop-first" if any(port.published_port for port in ports) else said
+    return "stop-first" if any(port.published_port for port in ports) else order
 
 
 def _restart(service: ComposeService, spec: ServiceSpec) -> RestartPolicy:

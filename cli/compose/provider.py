@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from cli.compose.files import settings
-from cli.compose.session import say
+from cli.compose.session import report_step
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.specs import with_container
 
@@ -110,11 +110,11 @@ async def run(project: Project, names: Sequence[str], command: str) -> Provided:
     for name in names:
         provider = project.services[name].provider
         assert provider is not None, "only services with a provider are passed here"
-        say("Service", name, "Creating" if command == "up" else "Removing")
+        report_step("Service", name, "Creating" if command == "up" else "Removing")
         if settings().dry_run:
             continue
         done.variables[name] = await _call(project, name, provider, command)
-        say("Service", name, "Created" if command == "up" else "Removed")
+        report_step("Service", name, "Created" if command == "up" else "Removed")
     return done
 
 
@@ -179,7 +179,7 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
             raise ProviderFailed(f"service {name}: provider {kind} set {text!r}: it must be NAME=value")
         found[key] = value
     elif what == "info":
-        say("Service", name, text)
+        report_step("Service", name, text)
     elif what != "debug":
         raise ProviderFailed(f"service {name}: provider {kind} sent an unknown message type {what!r}")
 
@@ -210,10 +210,10 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
         return Metadata()
     if not isinstance(whole, dict):
         return Metadata()
-    said = cast(Mapping[str, Any], whole)
-    if not any(isinstance(said.get(each), dict) for each in ("up", "down")):
+    commands = cast(Mapping[str, Any], whole)
+    if not any(isinstance(commands.get(each), dict) for each in ("up", "down")):
         return Metadata()
-    part = said.get(command)
+    part = commands.get(command)
     listed: Any = cast(Mapping[str, Any], part).get("parameters") if isinstance(part, dict) else None
     entries = [
         cast(Mapping[str, Any], each) for each in cast(list[Any], listed or []) if isinstance(each, dict)

@@ -210,7 +210,7 @@ def moment(before: Task | None, now: Task) -> str:
         return ""
     if was == "paused" and state == "running":
         return "unpause"
-    words = {
+    actions = {
         "created": "create",
         "restarting": "create",
         "running": "start",
@@ -218,7 +218,7 @@ def moment(before: Task | None, now: Task) -> str:
         "exited": "die",
         "dead": "die",
     }
-    return words[state]
+    return actions[state]
 
 
 @click.command(cls=ComposeCommand)

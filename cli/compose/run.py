@@ -24,7 +24,7 @@ from cli.compose.images import prepare
 from cli.compose.provider import given, providers
 from cli.compose.provider import run as provide
 from cli.compose.services import UpOptions, bring, request
-from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
+from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
 from cli.parsing import values
@@ -101,7 +101,7 @@ async def exec_command(
         privileged=privileged,
     )
     if settings().dry_run:
-        say("Container", f"{scope.name}-{name}", "Executing")
+        report_step("Container", f"{scope.name}-{name}", "Executing")
         return 0
     return await attach(scope.client, start, detach=detach)
 
@@ -168,7 +168,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     spec = local.one_off(base, project.name, _wanted(scope, project, service, argv, options, tty, stdin))
     if not options["no_deps"]:
         spec = replace(spec, depends_on=base.depends_on)
-    say("Container", spec.name, "Creating")
+    report_step("Container", spec.name, "Creating")
     if settings().dry_run:
         return 0
     made = await _create(scope, spec)
@@ -224,11 +224,11 @@ def _wanted(
 
     from pyswarm.clock import RandomIds
 
-    said = options["entrypoint"]
+    entrypoint_text = options["entrypoint"]
     try:
-        entrypoint = None if said is None else tuple(shlex.split(said))
+        entrypoint = None if entrypoint_text is None else tuple(shlex.split(entrypoint_text))
     except ValueError as error:
-        raise Invalid(f"--entrypoint {said!r}: {error}") from None
+        raise Invalid(f"--entrypoint {entrypoint_text!r}: {error}") from None
     return local.OneOff(
         name=options["name"] or f"{scope.name}-{service}-run-{RandomIds().new_id()[:12]}",
         args=argv or None,

@@ -12,7 +12,7 @@ from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.provider import given, providers
 from cli.compose.provider import run as provide
-from cli.compose.session import Scope, note, say
+from cli.compose.session import Scope, note, report_step
 from cli.compose.state import (
     container_name,
     containers,
@@ -92,7 +92,7 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
         specs = replace(specs, services=tuple(_unstarted(scope, each) for each in specs.services))
     if options.no_recreate:
         specs = _without_changes(scope, specs)
-    former = {each.id for each in scope.tasks}
+    previous = {each.id for each in scope.tasks}
     answer = await scope.client.deploy(request(specs))
     wanted = {each.name: each for each in specs.services}
     for each in answer.actions:
@@ -109,7 +109,7 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     await scope.refresh()
     mine = [each for each in scope.services if each.spec.name in wanted]
     if not options.no_start:
-        await _recreate(scope, mine, former, options)
+        await _recreate(scope, mine, previous, options)
     return [each.id for each in mine]
 
 
@@ -127,19 +127,19 @@ def request(specs: StackSpecs) -> DeployRequest:
     return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
 
 
-_WORDS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
+_PROGRESS_VERBS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
 
 
 def _report(action: DeployAction) -> None:
     if action.action != "unchanged":
-        say(action.kind.capitalize(), action.name, _WORDS[action.action])
+        report_step(action.kind.capitalize(), action.name, _PROGRESS_VERBS[action.action])
 
 
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
     """Print one line per container of a service, showing what will happen to it."""
-    former = next((each for each in scope.services if each.spec.name == spec.name), None)
-    had = {each.name: each for each in of_service(former, scope.tasks)} if former is not None else {}
-    same = former is not None and not forced and (not changed or former.spec.task == spec.task)
+    previous = next((each for each in scope.services if each.spec.name == spec.name), None)
+    had = {each.name: each for each in of_service(previous, scope.tasks)} if previous is not None else {}
+    same = previous is not None and not forced and (not changed or previous.spec.task == spec.task)
     for slot in range(1, spec.mode.replicas + 1):
         current = had.get(container_name(spec, slot))
         if current is None:
@@ -148,7 +148,7 @@ def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced
             word = "Recreate"
         else:
             word = "Running" if alive(current.task.status.state) else "Starting"
-        say("Container", container_name(spec, slot), word)
+        report_step("Container", container_name(spec, slot), word)
 
 
 def _unstarted(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
@@ -179,11 +179,11 @@ async def _orphans(scope: Scope, remove: bool) -> None:
     for each in found:
         if not settings().dry_run:
             await scope.client.remove("service", each.id)
-        say("Service", short_name(each), "Removed")
+        report_step("Service", short_name(each), "Removed")
 
 
 async def _recreate(
-    scope: Scope, services: Sequence[Service], former: Collection[str], options: UpOptions
+    scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
     """Recreate the containers of services that have exited or must be recreated.
 
@@ -191,7 +191,9 @@ async def _recreate(
     new containers.
     """
     for each in services:
-        kept = [t for t in scope.tasks if t.service_id == each.id and t.id in former and up_to_date(each, t)]
+        kept = [
+            t for t in scope.tasks if t.service_id == each.id and t.id in previous and up_to_date(each, t)
+        ]
         if not kept:
             continue
         if options.forces(each.spec.name, scope.name) or ended(each, scope.tasks):
@@ -221,7 +223,7 @@ async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
     for each in services:
         again = each.spec.stopped or ended(each, scope.tasks)
         if settings().dry_run:
-            say("Service", short_name(each), "Starting")
+            report_step("Service", short_name(each), "Starting")
             continue
         await scope.amend(each, local.started, force=again)
         ids.append(each.id)
@@ -240,9 +242,9 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
         await until_started(scope, [service.id])
         return
     for each in again:
-        say("Container", each.name, "Restarting")
+        report_step("Container", each.name, "Restarting")
         await node_client.ask(scope.client, Restart(task=each.task.id, timeout=grace), node=each.task.node_id)
-        say("Container", each.name, "Started")
+        report_step("Container", each.name, "Started")
 
 
 async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
@@ -254,7 +256,7 @@ async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -
         if not settings().dry_run:
             await scope.amend(each, local.stopped)
         else:
-            say("Service", short_name(each), "Stopping")
+            report_step("Service", short_name(each), "Stopping")
         ids.append(each.id)
     if not settings().dry_run:
         await until_ended(scope, ids, grace=grace, verb="Stopped")
@@ -271,7 +273,7 @@ async def discard(
     still = [each.name for each in containers(services, tasks) if not alive(each.task.status.state)]
     for each in [each for each in ordered if each in services]:
         if settings().dry_run:
-            say("Service", short_name(each), "Removing")
+            report_step("Service", short_name(each), "Removing")
             continue
         await scope.client.remove("service", each.id)
     if services and not settings().dry_run:
@@ -281,4 +283,4 @@ async def discard(
         if volumes:
             await anonymous_volumes.remove(scope, services, tasks)
         for name in still:
-            say("Container", name, "Removed")
+            report_step("Container", name, "Removed")

@@ -51,13 +51,13 @@ class ComposeCommand(GoCommand):
 
 def coloured() -> bool:
     """Return whether to use colors: as --ansi specifies, or else on a terminal without NO_COLOR."""
-    said = settings().ansi
-    if said != "auto":
-        return said == "always"
+    ansi = settings().ansi
+    if ansi != "auto":
+        return ansi == "always"
     return sys.stdout.isatty() and os.environ.get("TERM", "dumb") != "dumb" and "NO_COLOR" not in os.environ
 
 
-def say(kind: str, name: str, what: str) -> None:
+def report_step(kind: str, name: str, what: str) -> None:
     """Report one progress step as Docker Compose does: ` Container shop-web-1  Started`."""
     form = settings().progress
     if form == "quiet":
@@ -165,14 +165,14 @@ def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
     Without a Compose file, the project is None, which is an error only if `needed` is set.
     """
 
-    said = settings().sources
-    if not needed and not said.files and (name := _name_without_file(said)):
+    sources = settings().sources
+    if not needed and not sources.files and (name := _name_without_file(sources)):
         return name, None
-    project = said.project(use=_converted if needed else None)
+    project = sources.project(use=_converted if needed else None)
     return project.name, project
 
 
-def _name_without_file(said: Sources) -> str:
+def _name_without_file(sources: Sources) -> str:
     """Return the project's name from the options or the environment if there is no Compose file, and "" otherwise."""
     from pathlib import Path
 
@@ -180,12 +180,12 @@ def _name_without_file(said: Sources) -> str:
     from compose.start import begin, load_environment
 
     try:
-        begin([], said.directory, said.env_files, os.environ)
+        begin([], sources.directory, sources.env_files, os.environ)
     except ComposeErrors:
         around = load_environment(
-            said.directory or Path.cwd(), [Path(each).absolute() for each in said.env_files], os.environ
+            sources.directory or Path.cwd(), [Path(each).absolute() for each in sources.env_files], os.environ
         )
-        return said.project_name or around.get("COMPOSE_PROJECT_NAME", "")
+        return sources.project_name or around.get("COMPOSE_PROJECT_NAME", "")
     return ""
 
 

@@ -12,7 +12,7 @@ from cli.compose.attach import Foreground
 from cli.compose.files import settings
 from cli.compose.provider import providers
 from cli.compose.services import UpOptions, begin, bring, needed_by, restarted
-from cli.compose.session import ComposeCommand, Scope, in_project, refuse, say, specs_of
+from cli.compose.session import ComposeCommand, Scope, in_project, refuse, report_step, specs_of
 from cli.compose.state import container_name, short_name
 from cli.compose.wait import task_ids_by_name, until_started
 from cli.compose.watch import watching
@@ -224,7 +224,7 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
     chosen = [each for each in needed_by(scope, chosen) if each in chosen]
     if settings().dry_run:
         for each in chosen:
-            say("Service", short_name(each), "Restarting")
+            report_step("Service", short_name(each), "Restarting")
         return
     for each in chosen:
         await restarted(scope, each, timeout)
@@ -247,7 +247,7 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
         count = counts[short_name(each)]
         for slot in range(1, count + 1):
             name = container_name(each.spec, slot)
-            say("Container", name, "Running" if before.get(name) else "Creating")
+            report_step("Container", name, "Running" if before.get(name) else "Creating")
         if not settings().dry_run:
             await scope.amend(each, lambda spec, n=count: local.with_replicas(local.started(spec), n))
             ids.append(each.id)

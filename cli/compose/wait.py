@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from cli.app import warn
-from cli.compose.session import Scope, say
+from cli.compose.session import Scope, report_step
 from cli.compose.state import Container, container_of, containers, exit_code, of_service, stage, wants
-from cli.removal import heard_of
+from cli.removal import on_live_nodes
 from pyswarm.api.node_commands import Kill
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -21,7 +21,7 @@ from pyswarm.status.restarts import fails_each_time
 from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.status.up_to_date import up_to_date
 
-PATIENCE = 5.0
+REPORT_DELAY = 5.0
 """Seconds after which the command prints which containers it is still waiting for."""
 
 
@@ -241,10 +241,10 @@ async def until_started(
     """Wait until all containers of the services have started, printing a line for each. Raises NotStarted, also if the
     remaining ones stay unschedulable or keep failing. Callers that create containers pass `before` (see
     `task_ids_by_name`)."""
-    former = unhealthy_task_ids(scope.tasks)
+    already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()
     patience = moved = asyncio.get_running_loop().time()
-    patience += PATIENCE
+    patience += REPORT_DELAY
     try:
         async with asyncio.timeout(timeout):
             while True:
@@ -261,8 +261,10 @@ async def until_started(
                     if each.name not in reported:
                         reported.add(each.name)
                         for step in _progress_steps(each, before, healthy):
-                            say("Container", each.name, step)
-                if problems := obstacles(found, scope.services, scope.tasks, former, ids if healthy else ()):
+                            report_step("Container", each.name, step)
+                if problems := obstacles(
+                    found, scope.services, scope.tasks, already_unhealthy, ids if healthy else ()
+                ):
                     raise NotStarted("\n".join(problems))
                 if not found.waiting:
                     return
@@ -299,12 +301,12 @@ async def until_ended(
     kill_at = None if grace is None else loop.time() + grace
     services = [each for each in scope.services if each.id in ids]
     names: dict[str, str] = {}
-    everyone = await heard_of(scope.client, scope.tasks)
+    everyone = await on_live_nodes(scope.client, scope.tasks)
     while True:
         living = [each for each in _living(services, everyone) if tasks is None or each.task.id in tasks]
         left = {each.task.id for each in living}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
-            say("Container", names.pop(task_id), verb)
+            report_step("Container", names.pop(task_id), verb)
         names |= {each.task.id: each.name for each in living}
         if not living:
             break
@@ -314,7 +316,7 @@ async def until_ended(
         with suppress(TimeoutError):
             async with asyncio.timeout_at(kill_at):
                 await scope.wait_for_change()
-        everyone = await heard_of(scope.client, await scope.client.tasks(scope.label))
+        everyone = await on_live_nodes(scope.client, await scope.client.tasks(scope.label))
     await scope.refresh()
 
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from compose.project import Project
     from pyswarm.objects import Service, Task
 
-CALM = 0.3
+QUIET_PERIOD = 0.3
 """Seconds without a change before pending changes are processed."""
 LONGEST = 3.0
 """Seconds after which pending changes are processed even if more keep arriving."""
@@ -237,7 +237,7 @@ class Tree:
         while loop.time() < end:
             self.event.clear()
             try:
-                async with asyncio.timeout(CALM):
+                async with asyncio.timeout(QUIET_PERIOD):
                     await self.event.wait()
             except TimeoutError:
                 break

@@ -17,7 +17,7 @@ _SPELLINGS = (
 _WORDS = {word: rank for rank, words in enumerate(_SPELLINGS) for word in words.split()}
 _KEYS = ("level", "severity", "lvl", "levelname", "log.level", "@l")
 _COLOUR = re.compile(r"\x1b\[[0-9;:]*m")
-_SAID = (
+_LEVEL_PATTERNS = (
     re.compile(r"""\b(?:level|lvl|severity)=["']?([a-z]+)""", re.IGNORECASE),
     re.compile(
         r'(?:^|[\s\[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC'
@@ -41,11 +41,11 @@ def level_of(line: str) -> int:
     if text.startswith("{"):
         with suppress(ValueError, RecursionError):
             fields = json.loads(text)
-            said = next((fields[key] for key in _KEYS if fields.get(key) is not None), "")
-            if isinstance(said, (int, float)):  # numeric levels, as in pino and bunyan
-                return sum(said >= least for least in (30, 40, 50))
-            return _WORDS.get(str(said).lower(), -1)
-    for pattern in _SAID:
+            level = next((fields[key] for key in _KEYS if fields.get(key) is not None), "")
+            if isinstance(level, (int, float)):  # numeric levels, as in pino and bunyan
+                return sum(level >= least for least in (30, 40, 50))
+            return _WORDS.get(str(level).lower(), -1)
+    for pattern in _LEVEL_PATTERNS:
         if found := pattern.search(text[:200]):
             return _WORDS.get(found[1].lower(), -1)
     letter = _GLOG.match(text)

@@ -39,8 +39,8 @@ def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
     lines += _resources(spec)
     if spec.task.networks:
         names = [
-            networks[wish.target].spec.name if wish.target in networks else wish.target
-            for wish in spec.task.networks
+            networks[attachment.target].spec.name if attachment.target in networks else attachment.target
+            for attachment in spec.task.networks
         ]
         lines.append(f"Networks: {' '.join(names)} ")
     lines.append(f"Endpoint Mode:\t{spec.endpoint.mode}")

@@ -119,7 +119,9 @@ def _node(node: Node, own: bool) -> Struct:
 
 def _tls_status(node: Node) -> str:
     """Return Docker's TLS status, which shows whether the node's certificate is signed by the desired root CA."""
-    said = node.description
-    if not said.root_ca:
+    description = node.description
+    if not description.root_ca:
         return "Unknown"
-    return "Needs Rotation" if node.certificate_wanted not in ("", said.certificate_issuer) else "Ready"
+    return (
+        "Needs Rotation" if node.certificate_wanted not in ("", description.certificate_issuer) else "Ready"
+    )

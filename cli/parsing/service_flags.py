@@ -310,7 +310,7 @@ def _merged(
     return (*_without(items, [*removed, *keys], key), *added)
 
 
-def _words(items: Sequence[str], flags: Flags, name: str) -> tuple[str, ...]:
+def _changed_strings(items: Sequence[str], flags: Flags, name: str) -> tuple[str, ...]:
     """Apply the add and remove flags to a list of strings, keeping order and dropping duplicates."""
     kept = [item for item in items if item not in flags.removing(name)]
     return tuple(dict.fromkeys([*kept, *flags.adding(name)]))
@@ -368,10 +368,10 @@ def _container(spec: ContainerSpec, flags: Flags, environ: Mapping[str, str]) ->
         args=_arguments(spec.args, flags),
         env=_env(spec.env, flags, environ),
         labels=_labels(spec.labels, flags, "container_label"),
-        groups=_words(spec.groups, flags, "group"),
-        dns_nameservers=_words(spec.dns_nameservers, flags, "dns"),
-        dns_search=_words(spec.dns_search, flags, "dns_search"),
-        dns_options=_words(spec.dns_options, flags, "dns_option"),
+        groups=_changed_strings(spec.groups, flags, "group"),
+        dns_nameservers=_changed_strings(spec.dns_nameservers, flags, "dns"),
+        dns_search=_changed_strings(spec.dns_search, flags, "dns_search"),
+        dns_options=_changed_strings(spec.dns_options, flags, "dns_option"),
         hosts=_hosts(spec.hosts, flags),
         mounts=_merged(
             spec.mounts,
@@ -530,7 +530,7 @@ def _placement(placement: Placement, flags: Flags) -> Placement:
     kept = tuple(each for each in placement.preferences if each not in removed)
     return replace(
         placement,
-        constraints=_words(placement.constraints, flags, "constraint"),
+        constraints=_changed_strings(placement.constraints, flags, "constraint"),
         preferences=(*kept, *added),
         **flags.changed({"max_replicas": "replicas_max_per_node"}),
     )
@@ -539,14 +539,16 @@ def _placement(placement: Placement, flags: Flags) -> Placement:
 def _networks(
     networks: tuple[NetworkAttachmentSpec, ...], flags: Flags, ids: Mapping[str, str]
 ) -> tuple[NetworkAttachmentSpec, ...]:
-    def key(wish: NetworkAttachmentSpec) -> str:
-        return ids.get(wish.target, wish.target)
+    def key(attachment: NetworkAttachmentSpec) -> str:
+        return ids.get(attachment.target, attachment.target)
 
     added = [values.network(text) for text in flags.adding("network")]
-    before = {key(wish) for wish in networks}
-    for wish in added:
-        if key(wish) in before and key(wish) not in {ids.get(n, n) for n in flags.removing("network")}:
-            raise Invalid(f"service is already attached to network {wish.target}")
+    before = {key(attachment) for attachment in networks}
+    for attachment in added:
+        if key(attachment) in before and key(attachment) not in {
+            ids.get(n, n) for n in flags.removing("network")
+        }:
+            raise Invalid(f"service is already attached to network {attachment.target}")
     removed = [ids.get(name, name) for name in flags.removing("network")]
     return _merged(networks, added, removed, key)
 

@@ -222,8 +222,8 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
         return
     directory = old.is_dir() and not old.is_symlink()
     if directory != member.isdir() and not any_kind:
-        was, comes = ("directory", "non-directory") if directory else ("non-directory", "directory")
-        raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {comes}')
+        was, replacement = ("directory", "non-directory") if directory else ("non-directory", "directory")
+        raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {replacement}')
     if directory:
         if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
             raise Refused("Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point')
@@ -265,7 +265,7 @@ def _process(pid: int, ticks: int, booted: int) -> list[str]:
     place = Path(f"/proc/{pid}")
     name, _, rest = (place / "stat").read_text(errors="replace").rpartition(") ")
     fields = rest.split()
-    words = (place / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
+    command = (place / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
     used = (int(fields[11]) + int(fields[12])) // ticks
     began = time.strftime("%H:%M", time.localtime(booted + int(fields[19]) / ticks))
     spent = f"{used // 3600:02}:{used // 60 % 60:02}:{used % 60:02}"
@@ -277,7 +277,7 @@ def _process(pid: int, ticks: int, booted: int) -> list[str]:
         began,
         "?",
         spent,
-        words or f"[{name.partition('(')[2]}]",
+        command or f"[{name.partition('(')[2]}]",
     ]
 
 

@@ -54,15 +54,15 @@ class Target:
     id."""
 
 
-def target(asked: FilesRequest[Any]) -> Target:
+def target(request: FilesRequest[Any]) -> Target:
     """Return the container that a command refers to. Raises Invalid."""
-    if asked.container:
-        return Target(container=unpacked(asked.container))
-    if not asked.task:
+    if request.container:
+        return Target(container=unpacked(request.container))
+    if not request.task:
         raise Invalid(
-            f"the node command {asked.verb} names no container: set its `task` or `container` argument"
+            f"the node command {request.verb} names no container: set its `task` or `container` argument"
         )
-    return Target(task=asked.task)
+    return Target(task=request.task)
 
 
 class ContainerFiles:

@@ -39,28 +39,28 @@ class Files:
         self._reach = reach
         self._engine_socket = engine_socket
 
-    async def stat(self, asked: Target, path: str) -> Any:
+    async def stat(self, target: Target, path: str) -> Any:
         """Return Docker's ContainerPathStat for a path. Raises NotFound."""
-        async with self._reach.files(asked) as place:
+        async with self._reach.files(target) as place:
             if place.mounts:
                 return await _answer(_seen(place), "stat", path)
             return await asyncio.to_thread(_described, place.root, archive_helper.absolute(path))
 
-    async def processes(self, asked: Target) -> Any:
+    async def processes(self, target: Target) -> Any:
         """Return a row for each process; see `archive_helper.processes`. Raises Conflict if the container is not
         running."""
-        async with self._reach.files(asked) as place:
+        async with self._reach.files(target) as place:
             if not place.task:
                 raise Conflict("the container is not running")
             return await _answer(_seen(place), "ps")
 
-    async def read(self, asked: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
+    async def read(self, target: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
         """Yield a tar archive of a container's file or directory in chunks.
 
         With `bare`, the container's mounts are left out. Raises NotFound or Invalid.
         """
         async with (
-            self._reach.files(asked) as place,
+            self._reach.files(target) as place,
             _running(_bare(place) if bare else _seen(place), "read", path) as process,
         ):
             assert process.stdout is not None, "stdout is a pipe"
@@ -68,11 +68,11 @@ class Files:
                 yield data
             await _ended(process)
 
-    async def read_to(self, name: str, asked: Target, path: str, *, bare: bool = False) -> None:
+    async def read_to(self, name: str, target: Target, path: str, *, bare: bool = False) -> None:
         """Archive a container's file or directory like `read`, but have the helper process write directly to
         the transfer socket `name`.
         """
-        async with self._reach.files(asked) as place:
+        async with self._reach.files(target) as place:
             with self._connected(name) as connection:
                 reading = _running(_bare(place) if bare else _seen(place), "read", path, output=connection)
                 async with reading as process:
@@ -80,15 +80,15 @@ class Files:
                     await _ended(process)
 
     async def write_from(
-        self, name: str, asked: Target, path: str, *, how: Sequence[str], owner: str = ""
+        self, name: str, target: Target, path: str, *, how: Sequence[str], owner: str = ""
     ) -> None:
         """Extract an archive into a container like `write`, but have the helper process read directly from
         the transfer socket `name`.
         """
-        async with self._reach.files(asked) as place:
-            words = ("write", path, *how, *_owner(place, owner), "handed-over")
+        async with self._reach.files(target) as place:
+            arguments = ("write", path, *how, *_owner(place, owner), "handed-over")
             with self._connected(name) as connection:
-                async with _running(_seen(place), *words, input=connection) as process:
+                async with _running(_seen(place), *arguments, input=connection) as process:
                     connection.close()
                     await _ended(process)
 
@@ -109,7 +109,7 @@ class Files:
         return connection
 
     async def write(
-        self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str], owner: str = ""
+        self, target: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str], owner: str = ""
     ) -> None:
         """Extract a tar archive into a directory of a container.
 
@@ -117,7 +117,7 @@ class Files:
         will own the files. Raises NotFound or Invalid.
         """
         async with (
-            self._reach.files(asked) as place,
+            self._reach.files(target) as place,
             _running(_seen(place), "write", path, *how, *_owner(place, owner)) as process,
         ):
             assert process.stdin is not None, "stdin is a pipe"
@@ -163,8 +163,8 @@ def _bare(place: Place) -> dict[str, Any]:
     return {"root": str(place.layered)}
 
 
-async def _answer(place: dict[str, Any], *words: str) -> Any:
-    async with _running(place, *words) as process:
+async def _answer(place: dict[str, Any], *arguments: str) -> Any:
+    async with _running(place, *arguments) as process:
         assert process.stdout is not None, "stdout is a pipe"
         output = await process.stdout.read()
         await _ended(process)
@@ -174,13 +174,13 @@ async def _answer(place: dict[str, Any], *words: str) -> Any:
 @asynccontextmanager
 async def _running(
     place: dict[str, Any],
-    *words: str,
+    *arguments: str,
     input: int | socket.socket = asyncio.subprocess.PIPE,
     output: int | socket.socket = asyncio.subprocess.PIPE,
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
     packages = str(Path(archive_helper.__file__).resolve().parents[2])
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *words),
+        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *arguments),
         stdin=input if isinstance(input, int) else input.fileno(),
         stdout=output if isinstance(output, int) else output.fileno(),
         stderr=asyncio.subprocess.PIPE,
@@ -192,13 +192,13 @@ async def _running(
 async def _ended(process: asyncio.subprocess.Process) -> None:
     """Wait for the helper to exit, and raise the error that it reported, if any."""
     assert process.stderr is not None, "stderr is a pipe"
-    said = await process.stderr.read()
+    stderr = await process.stderr.read()
     if await process.wait() == 0:
         return
     try:
-        error = json.loads(said)
+        error = json.loads(stderr)
         raise named(error["name"], error["text"])
     except ValueError:
         raise Invalid(
-            f"cannot access the container's files: {said.decode(errors='replace')[-300:]}"
+            f"cannot access the container's files: {stderr.decode(errors='replace')[-300:]}"
         ) from None

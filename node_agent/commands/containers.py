@@ -64,92 +64,94 @@ class ContainerCommands:
 
     # ------------------------------------------------------------------------------ processes
 
-    async def _kill(self, asked: ask.Kill, exchange: Exchange) -> ask.Nothing:
-        await self._signal(asked.task, asked.signal or "SIGKILL")
+    async def _kill(self, request: ask.Kill, exchange: Exchange) -> ask.Nothing:
+        await self._signal(request.task, request.signal or "SIGKILL")
         return {}
 
-    async def _restart(self, asked: ask.Restart, exchange: Exchange) -> ask.Nothing:
-        await self._restart_task(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
+    async def _restart(self, request: ask.Restart, exchange: Exchange) -> ask.Nothing:
+        await self._restart_task(request.task, Stopping(signal=request.signal, grace=request.timeout))
         return {}
 
-    async def _stop_like(self, asked: ask.StopLike, exchange: Exchange) -> ask.Nothing:
-        self._set_stop_options(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
+    async def _stop_like(self, request: ask.StopLike, exchange: Exchange) -> ask.Nothing:
+        self._set_stop_options(request.task, Stopping(signal=request.signal, grace=request.timeout))
         return {}
 
-    async def _pause(self, asked: ask.Pause, exchange: Exchange) -> ask.Nothing:
-        await self._containers.pause(asked.task, asked.paused)
+    async def _pause(self, request: ask.Pause, exchange: Exchange) -> ask.Nothing:
+        await self._containers.pause(request.task, request.paused)
         return {}
 
-    async def _resize(self, asked: ask.Resize, exchange: Exchange) -> ask.Nothing:
-        self._containers.resize(asked.task, asked.rows, asked.cols)
+    async def _resize(self, request: ask.Resize, exchange: Exchange) -> ask.Nothing:
+        self._containers.resize(request.task, request.rows, request.cols)
         return {}
 
-    async def _stats(self, asked: ask.Stats, exchange: Exchange) -> ask.Struct:
-        return dict(await self._containers.stats(asked.task))
+    async def _stats(self, request: ask.Stats, exchange: Exchange) -> ask.Struct:
+        return dict(await self._containers.stats(request.task))
 
-    async def _health(self, asked: ask.Health, exchange: Exchange) -> ask.Struct:
-        return dict(self._containers.health(asked.task))
+    async def _health(self, request: ask.Health, exchange: Exchange) -> ask.Struct:
+        return dict(self._containers.health(request.task))
 
-    async def _user(self, asked: ask.CheckUser, exchange: Exchange) -> str:
-        return self._containers.user_problem(asked.task, asked.user)
+    async def _user(self, request: ask.CheckUser, exchange: Exchange) -> str:
+        return self._containers.user_problem(request.task, request.user)
 
-    async def _top(self, asked: ask.Top, exchange: Exchange) -> Any:
-        if asked.args:
-            return await self._containers.top(asked.task, asked.args)
-        return await self._files.processes(target(asked))
+    async def _top(self, request: ask.Top, exchange: Exchange) -> Any:
+        if request.args:
+            return await self._containers.top(request.task, request.args)
+        return await self._files.processes(target(request))
 
     # ------------------------------------------------------------------------------ files
 
-    async def _sizes(self, asked: ask.Sizes, exchange: Exchange) -> dict[str, int]:
+    async def _sizes(self, request: ask.Sizes, exchange: Exchange) -> dict[str, int]:
         layers = await asyncio.to_thread(self._storage.layers)
         return {task: size for task, (size, _) in layers.items()}
 
-    async def _stat(self, asked: ask.StatFile, exchange: Exchange) -> ask.Struct:
-        return await self._files.stat(target(asked), asked.path)
+    async def _stat(self, request: ask.StatFile, exchange: Exchange) -> ask.Struct:
+        return await self._files.stat(target(request), request.path)
 
-    async def _read(self, asked: ask.ReadFiles, exchange: Exchange) -> ask.Nothing:
-        if asked.socket:
-            await self._files.read_to(asked.socket, target(asked), asked.path, bare=asked.bare)
+    async def _read(self, request: ask.ReadFiles, exchange: Exchange) -> ask.Nothing:
+        if request.socket:
+            await self._files.read_to(request.socket, target(request), request.path, bare=request.bare)
             return {}
-        async with aclosing(self._files.read(target(asked), asked.path, bare=asked.bare)) as pieces:
+        async with aclosing(self._files.read(target(request), request.path, bare=request.bare)) as pieces:
             async for piece in pieces:
                 await exchange.send(piece)
         return {}
 
-    async def _write(self, asked: ask.WriteFiles, exchange: Exchange) -> ask.Nothing:
-        how = [word for word, said in (("keep", asked.keep), ("any-kind", asked.any_kind)) if said]
-        if asked.socket:
-            await self._files.write_from(asked.socket, target(asked), asked.path, how=how, owner=asked.owner)
+    async def _write(self, request: ask.WriteFiles, exchange: Exchange) -> ask.Nothing:
+        how = [word for word, enabled in (("keep", request.keep), ("any-kind", request.any_kind)) if enabled]
+        if request.socket:
+            await self._files.write_from(
+                request.socket, target(request), request.path, how=how, owner=request.owner
+            )
         else:
             await self._files.write(
-                target(asked), asked.path, exchange.received(), how=how, owner=asked.owner
+                target(request), request.path, exchange.received(), how=how, owner=request.owner
             )
         return {}
 
-    async def _changes(self, asked: ask.Changes, exchange: Exchange) -> list[ask.Struct]:
-        return [dict(each) for each in await self._containers.changes(target(asked))]
+    async def _changes(self, request: ask.Changes, exchange: Exchange) -> list[ask.Struct]:
+        return [dict(each) for each in await self._containers.changes(target(request))]
 
-    async def _commit(self, asked: ask.Commit, exchange: Exchange) -> ask.Identified:
-        return {"id": await self._containers.commit(target(asked), asked)}
+    async def _commit(self, request: ask.Commit, exchange: Exchange) -> ask.Identified:
+        return {"id": await self._containers.commit(target(request), request)}
 
     # ------------------------------------------------------------------------------ standalone containers
 
-    async def _update(self, asked: ask.UpdateContainer, exchange: Exchange) -> ask.Nothing:
-        await self._containers.update(target(asked))
+    async def _update(self, request: ask.UpdateContainer, exchange: Exchange) -> ask.Nothing:
+        await self._containers.update(target(request))
         return {}
 
-    async def _connected(self, asked: ask.AwaitNetworks, exchange: Exchange) -> ask.Nothing:
-        await self._containers.connected(asked.container, asked.networks)
+    async def _connected(self, request: ask.AwaitNetworks, exchange: Exchange) -> ask.Nothing:
+        await self._containers.connected(request.container, request.networks)
         return {}
 
-    async def _removal(self, asked: ask.AwaitRemoval, exchange: Exchange) -> ask.Nothing:
-        await self._containers.removal(asked.tasks)
+    async def _removal(self, request: ask.AwaitRemoval, exchange: Exchange) -> ask.Nothing:
+        await self._containers.removal(request.tasks)
         return {}
 
-    async def _forget(self, asked: ask.ForgetContainer, exchange: Exchange) -> ask.Nothing:
-        await self._storage.forget_unused([asked.container])
+    async def _forget(self, request: ask.ForgetContainer, exchange: Exchange) -> ask.Nothing:
+        await self._storage.forget_unused([request.container])
         return {}
 
-    async def _prune(self, asked: ask.PruneContainers, exchange: Exchange) -> ask.Nothing:
-        await self._storage.forget_strays(asked.keep)
+    async def _prune(self, request: ask.PruneContainers, exchange: Exchange) -> ask.Nothing:
+        await self._storage.forget_strays(request.keep)
         return {}

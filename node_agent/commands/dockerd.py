@@ -37,22 +37,22 @@ class DockerCommands:
             **on(ask.CallDocker, self._call),
             **on(ask.ImportDockerImage, self._import_image),
             **on(ask.ReadDockerSecret, self._read_secret),
-            **on(ask.ImportDockerVolume, lambda asked, _: self._volumes.copy_in(asked)),
-            **on(ask.CompareDockerVolume, lambda asked, _: self._volumes.is_same(asked)),
-            **on(ask.ExportDockerVolume, lambda asked, _: self._volumes.copy_out(asked)),
-            **on(ask.SwapDockerVolume, lambda asked, _: self._volumes.swap(asked)),
+            **on(ask.ImportDockerVolume, lambda request, _: self._volumes.copy_in(request)),
+            **on(ask.CompareDockerVolume, lambda request, _: self._volumes.is_same(request)),
+            **on(ask.ExportDockerVolume, lambda request, _: self._volumes.copy_out(request)),
+            **on(ask.SwapDockerVolume, lambda request, _: self._volumes.swap(request)),
         }
 
-    async def _call(self, asked: ask.CallDocker, exchange: Exchange) -> ask.Nothing:
-        body = json.loads(asked.body or "null")
-        async with aclosing(dockerd.stream(asked.socket, asked.method, asked.path, body)) as response:
+    async def _call(self, request: ask.CallDocker, exchange: Exchange) -> ask.Nothing:
+        body = json.loads(request.body or "null")
+        async with aclosing(dockerd.stream(request.socket, request.method, request.path, body)) as response:
             async for data in response:
                 await exchange.send(data)
         return {}
 
-    async def _import_image(self, asked: ask.ImportDockerImage, exchange: Exchange) -> ask.Nothing:
+    async def _import_image(self, request: ask.ImportDockerImage, exchange: Exchange) -> ask.Nothing:
         self._scratch.mkdir(parents=True, exist_ok=True)
-        saved = dockerd.stream(asked.socket, "GET", f"/images/{quote(asked.id, safe=':')}/get")
+        saved = dockerd.stream(request.socket, "GET", f"/images/{quote(request.id, safe=':')}/get")
         try:
             with tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar") as file:
                 async with aclosing(saved):
@@ -61,17 +61,19 @@ class DockerCommands:
                 file.flush()
                 loaded = await self._images.load(Path(file.name), ())
         except OSError as error:
-            raise Invalid(f"cannot save image {asked.name} in {self._scratch}: {error.strerror}") from None
-        await self._images.tag(loaded[0], asked.name)
+            raise Invalid(f"cannot save image {request.name} in {self._scratch}: {error.strerror}") from None
+        await self._images.tag(loaded[0], request.name)
         return {}
 
-    async def _read_secret(self, asked: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:
-        found = await dockerd.call(asked.socket, "GET", f"/containers/{quote(asked.container, safe='')}/json")
+    async def _read_secret(self, request: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:
+        found = await dockerd.call(
+            request.socket, "GET", f"/containers/{quote(request.container, safe='')}/json"
+        )
         if not found["State"]["Running"]:
             raise Conflict(
-                f"Docker container {asked.container[:12]} is no longer running, so its secrets cannot be read"
+                f"Docker container {request.container[:12]} is no longer running, so its secrets cannot be read"
             )
-        await exchange.send(await asyncio.to_thread(read_secret, found["State"]["Pid"], asked.path))
+        await exchange.send(await asyncio.to_thread(read_secret, found["State"]["Pid"], request.path))
         return {}
 
 

@@ -237,13 +237,13 @@ class ImageCommands:
                 await exchange.save(work / "files.tar")
             else:
                 await asyncio.to_thread(_download, asked.source, work / "files.tar", self._images.access)
-            said = ImageMetadata(
+            metadata = ImageMetadata(
                 name=asked.name,
                 comment=asked.message or f"Imported from {asked.source}",
                 instructions=asked.changes,
                 platform=asked.platform,
             )
-            return {"id": await self._images.take(work / "files.tar", said)}
+            return {"id": await self._images.take(work / "files.tar", metadata)}
 
     @asynccontextmanager
     async def _work(self, prefix: str) -> AsyncGenerator[Path]:

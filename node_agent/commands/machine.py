@@ -24,10 +24,10 @@ class MachineCommands:
     def handlers(self) -> Handlers:
         return {**on(ask.DiskUse, self._disk_use), **on(ask.Examine, self._examine)}
 
-    async def _examine(self, asked: ask.Examine, exchange: Exchange) -> list[ask.Struct]:
-        return [dict(each) for each in await asyncio.to_thread(self._examined, asked)]
+    async def _examine(self, request: ask.Examine, exchange: Exchange) -> list[ask.Struct]:
+        return [dict(each) for each in await asyncio.to_thread(self._examined, request)]
 
-    async def _disk_use(self, asked: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
+    async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
         images = await self._images.list()
         taken = self._images.disk_use()
         volumes = await asyncio.to_thread(self._storage.uses.list)

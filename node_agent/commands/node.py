@@ -40,36 +40,36 @@ class NodeCommands:
             **on(ask.DescribeProgram, self._describe),
             **on(ask.TakePackage, self._take),
             **on(ask.Upgrade, self._upgrade),
-            **on(ask.ConfirmUpgrade, self._judge),
+            **on(ask.ConfirmUpgrade, self._confirm_upgrade),
         }
 
-    async def _repair(self, asked: ask.RepairNetwork, exchange: Exchange) -> Sequence[str]:
+    async def _repair(self, request: ask.RepairNetwork, exchange: Exchange) -> Sequence[str]:
         return [*await self._network.repair()]
 
-    async def _probe(self, asked: ask.Probe, exchange: Exchange) -> Mapping[str, Any]:
-        if len(asked.peers) > MOST_PROBED or not 0 <= asked.seconds <= LONGEST_PROBE:
+    async def _probe(self, request: ask.Probe, exchange: Exchange) -> Mapping[str, Any]:
+        if len(request.peers) > MOST_PROBED or not 0 <= request.seconds <= LONGEST_PROBE:
             raise Invalid(f"a network probe is limited to {MOST_PROBED} nodes and {LONGEST_PROBE:.0f} s")
-        peers = [Peer(each["number"], each["address"]) for each in asked.peers]
-        found = await self._network.probe(asked.number, peers, asked.seconds)
+        peers = [Peer(each["number"], each["address"]) for each in request.peers]
+        found = await self._network.probe(request.number, peers, request.seconds)
         return {str(number): asdict(answers) for number, answers in found.items()}
 
-    async def _change(self, asked: ask.ChangeSettings, exchange: Exchange) -> Mapping[str, Any]:
-        return await self._settings.change(asked.changes)
+    async def _change(self, request: ask.ChangeSettings, exchange: Exchange) -> Mapping[str, Any]:
+        return await self._settings.change(request.changes)
 
-    async def _describe(self, asked: ask.DescribeProgram, exchange: Exchange) -> Mapping[str, Any]:
+    async def _describe(self, request: ask.DescribeProgram, exchange: Exchange) -> Mapping[str, Any]:
         return await asyncio.to_thread(self._upgrades.describe)
 
-    async def _take(self, asked: ask.TakePackage, exchange: Exchange) -> ask.Nothing:
-        await self._upgrades.take(asked.name, asked.digest, exchange.received())
+    async def _take(self, request: ask.TakePackage, exchange: Exchange) -> ask.Nothing:
+        await self._upgrades.take(request.name, request.digest, exchange.received())
         return {}
 
-    async def _upgrade(self, asked: ask.Upgrade, exchange: Exchange) -> ask.Nothing:
-        if asked.dry:
-            await asyncio.to_thread(self._upgrades.check, asked.packages)
+    async def _upgrade(self, request: ask.Upgrade, exchange: Exchange) -> ask.Nothing:
+        if request.dry:
+            await asyncio.to_thread(self._upgrades.check, request.packages)
         else:
-            await asyncio.to_thread(self._upgrades.begin, asked.packages, asked.patience)
+            await asyncio.to_thread(self._upgrades.begin, request.packages, request.patience)
         return {}
 
-    async def _judge(self, asked: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:
-        self._upgrades.judge(good=asked.good, text=asked.text)
+    async def _confirm_upgrade(self, request: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:
+        self._upgrades.confirm(good=request.good, text=request.text)
         return {}

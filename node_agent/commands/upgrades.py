@@ -106,7 +106,7 @@ class Upgrades:
         while installing.read(self._directory).phase == "none" and time.monotonic() < end:
             time.sleep(0.05)
 
-    def judge(self, *, good: bool, text: str) -> None:
+    def confirm(self, *, good: bool, text: str) -> None:
         """Handle `node.judge`: tell the installer whether to keep the new version or roll back."""
         if installing.read(self._directory).phase == "trying":
             (self._directory / ("good" if good else "bad")).write_text(text)

@@ -69,141 +69,149 @@ class VolumeCommands:
             **on(ask.RestoreVolume, self._restore),
         }
 
-    async def _list(self, asked: ask.ListVolumes, exchange: Exchange) -> list[ask.Struct]:
+    async def _list(self, request: ask.ListVolumes, exchange: Exchange) -> list[ask.Struct]:
         return [_volume(use) for use in await asyncio.to_thread(self._storage.uses.list)]
 
-    async def _copies(self, asked: ask.VolumeCopies, exchange: Exchange) -> list[ask.Struct]:
+    async def _copies(self, request: ask.VolumeCopies, exchange: Exchange) -> list[ask.Struct]:
         found = [use.volume for use in await asyncio.to_thread(self._storage.uses.list)]
-        if asked.names:
-            meant = [each.name for each in found if each.name in asked.names]
+        if request.names:
+            meant = [each.name for each in found if each.name in request.names]
         else:
             meant = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
         rows = await self._storage.copies.rows(meant)
         writing = {id for id, task in self._tasks().items() if running(task)}
         return [{**row, "Open": row["WriterId"] in writing} for row in rows]
 
-    async def _make(self, asked: ask.MakeVolume, exchange: Exchange) -> bool:
-        wanted = LocalVolume(name=asked.name, labels=asked.labels, created=SystemClock().now())
+    async def _make(self, request: ask.MakeVolume, exchange: Exchange) -> bool:
+        wanted = LocalVolume(name=request.name, labels=request.labels, created=SystemClock().now())
         return self._storage.uses.create(wanted).volume is wanted
 
-    async def _remove(self, asked: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
-        if not asked.moved:
-            await asyncio.to_thread(self._storage.trash.delete_moved, asked.name)
-        use = await asyncio.to_thread(self._storage.uses.inspect, asked.name)
-        (row,) = await self._storage.copies.rows([asked.name])
+    async def _remove(self, request: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
+        if not request.moved:
+            await asyncio.to_thread(self._storage.trash.delete_moved, request.name)
+        use = await asyncio.to_thread(self._storage.uses.inspect, request.name)
+        (row,) = await self._storage.copies.rows([request.name])
         # The managers know that no task uses the volume, but a task that just exited may still be cleaning up here.
         await self._removal(use.tasks)
-        if asked.moved:
+        if request.moved:
             await asyncio.to_thread(
-                self._storage.uses.discard, asked.name, "moved to another node", redundant=True
+                self._storage.uses.discard, request.name, "moved to another node", redundant=True
             )
         else:
-            await asyncio.to_thread(self._storage.uses.remove, asked.name)
+            await asyncio.to_thread(self._storage.uses.remove, request.name)
         return dict(row)
 
-    async def _prune(self, asked: ask.PruneVolumes, exchange: Exchange) -> ask.Pruned:
+    async def _prune(self, request: ask.PruneVolumes, exchange: Exchange) -> ask.Pruned:
         deleted, freed = await asyncio.to_thread(
             lambda: self._storage.uses.prune(
-                all_volumes=asked.all, keep=frozenset(asked.keep), only=frozenset(asked.only)
+                all_volumes=request.all, keep=frozenset(request.keep), only=frozenset(request.only)
             )
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 
-    async def _list_trash(self, asked: ask.ListTrash, exchange: Exchange) -> list[ask.Struct]:
+    async def _list_trash(self, request: ask.ListTrash, exchange: Exchange) -> list[ask.Struct]:
         return [asdict(entry) for entry in await asyncio.to_thread(self._storage.trash.entries)]
 
-    async def _restore_trash(self, asked: ask.RestoreTrash, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._storage.trash.restore, asked.id, asked.name)
+    async def _restore_trash(self, request: ask.RestoreTrash, exchange: Exchange) -> ask.Nothing:
+        await asyncio.to_thread(self._storage.trash.restore, request.id, request.name)
         return {}
 
-    async def _delete_trash(self, asked: ask.DeleteTrash, exchange: Exchange) -> ask.Nothing:
-        await asyncio.to_thread(self._storage.trash.delete, asked.id)
+    async def _delete_trash(self, request: ask.DeleteTrash, exchange: Exchange) -> ask.Nothing:
+        await asyncio.to_thread(self._storage.trash.delete, request.id)
         return {}
 
     # ------------------------------------------------------------------------------ moving
 
-    async def _measure(self, asked: ask.MeasureVolume, exchange: Exchange) -> int:
-        return await disk.usage(self._storage.moves.data(asked.name))
+    async def _measure(self, request: ask.MeasureVolume, exchange: Exchange) -> int:
+        return await disk.usage(self._storage.moves.data(request.name))
 
-    async def _make_space(self, asked: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
-        await self._storage.moves.make_space(asked.name, asked.size)
+    async def _make_space(self, request: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
+        await self._storage.moves.make_space(request.name, request.size)
         return {}
 
-    async def _snapshot(self, asked: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
-        hooks = {name: _quieting(still) for name, still in asked.hooks.items()}
+    async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
+        hooks = {name: _quieting(still) for name, still in request.hooks.items()}
         async with self._storage.moves.snapshot(
-            asked.number, asked.since, hooks, blocks=asked.blocks
+            request.number, request.since, hooks, blocks=request.blocks
         ) as frozen:
             await exchange.send(str(frozen).encode())
             async for _ in exchange.parts():
                 pass
         return {}
 
-    async def _settle_group(self, asked: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
-        return await self._storage.moves.settle_group(asked.labels, asked.copied)
+    async def _settle_group(self, request: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
+        return await self._storage.moves.settle_group(request.labels, request.copied)
 
-    async def _send(self, asked: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
-        still = None if asked.still is None else _quieting(asked.still)
-        to = Target(node=asked.to, at=asked.at) if asked.at else None
+    async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
+        still = None if request.still is None else _quieting(request.still)
+        to = Target(node=request.to, at=request.at) if request.at else None
         sent = self._storage.moves.send(
-            asked.name, asked.number, asked.since, still, to=to, blocks=asked.blocks, staged=asked.staged
+            request.name,
+            request.number,
+            request.since,
+            still,
+            to=to,
+            blocks=request.blocks,
+            staged=request.staged,
         )
         async with aclosing(sent) as pieces:
             async for part, data in pieces:
                 await exchange.send(data, part)
         return {}
 
-    async def _receive(self, asked: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
+    async def _receive(self, request: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
         moves, parts = self._storage.moves, exchange.parts()
-        if asked.source:
+        if request.source:
             await moves.receive_from(
-                asked.source, asked.name, asked.number, asked.since, parts, blocks=asked.blocks
+                request.source, request.name, request.number, request.since, parts, blocks=request.blocks
             )
         else:
-            await moves.receive(asked.name, asked.number, asked.since, parts, blocks=asked.blocks)
+            await moves.receive(request.name, request.number, request.since, parts, blocks=request.blocks)
         return {}
 
-    async def _digest(self, asked: ask.DigestVolume, exchange: Exchange) -> ask.Digest:
+    async def _digest(self, request: ask.DigestVolume, exchange: Exchange) -> ask.Digest:
         digest = await self._storage.moves.digest(
-            asked.name, arriving=asked.arriving, links=asked.links, of=asked.of
+            request.name, arriving=request.arriving, links=request.links, of=request.of
         )
         return {"digest": digest}
 
-    async def _settle(self, asked: ask.SettleVolume, exchange: Exchange) -> ask.Settled:
-        return {"kept": await self._storage.moves.settle(asked.name, asked.labels, asked.copied)}
+    async def _settle(self, request: ask.SettleVolume, exchange: Exchange) -> ask.Settled:
+        return {"kept": await self._storage.moves.settle(request.name, request.labels, request.copied)}
 
-    async def _keep_replica(self, asked: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
-        self._storage.moves.keep_replica(asked.name)
+    async def _keep_replica(self, request: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
+        self._storage.moves.keep_replica(request.name)
         return {}
 
-    async def _discard(self, asked: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:
-        await self._storage.moves.discard(asked.name)
+    async def _discard(self, request: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:
+        await self._storage.moves.discard(request.name)
         return {}
 
     # ------------------------------------------------------------------------------ backups
 
-    async def _save(self, asked: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
+    async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
         moves = self._storage.moves
-        hooks = {name: _quieting(still) for name, still in {asked.name: asked.still, **asked.others}.items()}
+        hooks = {
+            name: _quieting(still) for name, still in {request.name: request.still, **request.others}.items()
+        }
         archives = moves.backups.archive({name: moves.data(name) for name in hooks}, moves.hold(hooks))
         async with aclosing(archives) as pieces:
             async for name, data in pieces:
                 await exchange.send(data, name)
         return {}
 
-    async def _load(self, asked: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
+    async def _load(self, request: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
         pieces = ((TAR, data) async for data in exchange.received())
-        await self._storage.moves.receive(asked.name, "loaded", "", pieces)
-        return {"kept": await self._storage.moves.settle(asked.name, asked.labels)}
+        await self._storage.moves.receive(request.name, "loaded", "", pieces)
+        return {"kept": await self._storage.moves.settle(request.name, request.labels)}
 
-    async def _back_up(self, asked: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
-        done = await self._back_up_group(ask.BackUpVolumes(volumes=(asked.arguments(),)), exchange)
+    async def _back_up(self, request: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
+        done = await self._back_up_group(ask.BackUpVolumes(volumes=(request.arguments(),)), exchange)
         if done["prune_error"]:
             raise Invalid(done["prune_error"])
         return {"snapshot": done["snapshots"][0]}
 
-    async def _back_up_group(self, asked: ask.BackUpVolumes, exchange: Exchange) -> ask.GroupBackedUp:
-        moves, volumes = self._storage.moves, [ask.read(ask.BackUpVolume, each) for each in asked.volumes]
+    async def _back_up_group(self, request: ask.BackUpVolumes, exchange: Exchange) -> ask.GroupBackedUp:
+        moves, volumes = self._storage.moves, [ask.read(ask.BackUpVolume, each) for each in request.volumes]
         jobs = [
             BackupJob(
                 repository=Repository(to=each.to, secret=each.secret, volume=each.name, series=each.series),
@@ -223,22 +231,22 @@ class VolumeCommands:
                 errors.append(str(error))
         return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
 
-    async def _list_backups(self, asked: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
-        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
+    async def _list_backups(self, request: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
+        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
         try:
             return await self._storage.moves.backups.list(repository)
         except Invalid as error:
             if is_missing(error):
-                raise NotFound(f"volume {asked.name}: no backup repository was found: {error}") from None
+                raise NotFound(f"volume {request.name}: no backup repository was found: {error}") from None
             raise
 
-    async def _verify(self, asked: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
-        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
-        return await self._storage.moves.backups.verify(repository, asked.snapshot)
+    async def _verify(self, request: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
+        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
+        return await self._storage.moves.backups.verify(repository, request.snapshot)
 
-    async def _restore(self, asked: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
-        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
-        return {"series": await self._storage.moves.restore(repository, asked.snapshot, asked.number)}
+    async def _restore(self, request: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
+        repository = Repository(to=request.to, secret=request.secret, volume=request.name)
+        return {"series": await self._storage.moves.restore(repository, request.snapshot, request.number)}
 
 
 def _quieting(still: ask.Still) -> FreezeHooks:

@@ -11,13 +11,13 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.message import own_fields
 
 
-def examine(config: NodeConfig | None, now: float, asked: Examine) -> Sequence[Mapping[str, Any]]:
+def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence[Mapping[str, Any]]:
     """Check this machine's health for `pyswarm doctor`, and return the findings.
 
     `now` is this machine's time.
     """
-    ways = [facts.Way(**each) for each in asked.ways]
-    found = checks.findings(facts.gather(config, now, asked.now, ways, resolving=True))
+    ways = [facts.Way(**each) for each in request.ways]
+    found = checks.findings(facts.gather(config, now, request.now, ways, resolving=True))
     return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]
 
 

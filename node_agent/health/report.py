@@ -36,26 +36,26 @@ class HealthMonitor:
         self._clock = clock
         self._due = clock.monotonic() + HEALTHY_PERIOD
         self._thorough: Sequence[Finding] = ()
-        self._doubted: set[str] = set()
+        self._suspect_checks: set[str] = set()
         self._offset = 0.0
 
     def findings(self) -> tuple[Finding, ...]:
         state = facts.at_hand(self._config(), self._clock.now())
-        mild = (*checks.clock(replace(state, clock_offset=self._offset)), *self._thorough)
-        return (*checks.findings(state), *(replace(each, severe=False) for each in mild))
+        minor = (*checks.clock(replace(state, clock_offset=self._offset)), *self._thorough)
+        return (*checks.findings(state), *(replace(each, severe=False) for each in minor))
 
-    def examine(self, asked: Examine) -> Sequence[Mapping[str, Any]]:
+    def examine(self, request: Examine) -> Sequence[Mapping[str, Any]]:
         """Run the health checks for `pyswarm doctor`.
 
         The problems found are checked again soon, and are reported to the managers if they persist.
         """
-        found = health.examine(self._config(), self._clock.now(), asked)
-        self._doubted |= {each["check"] for each in found}
+        found = health.examine(self._config(), self._clock.now(), request)
+        self._suspect_checks |= {each["check"] for each in found}
         if found:
             self._due = min(self._due, self._clock.monotonic() + UNHEALTHY_PERIOD)
         return found
 
-    async def look(self, clock_offset: float) -> None:
+    async def check_if_due(self, clock_offset: float) -> None:
         """Run the full health check if it is due.
 
         `clock_offset` is the number of seconds by which this machine's clock is ahead of the managers'.
@@ -64,10 +64,14 @@ class HealthMonitor:
         if self._clock.monotonic() < self._due:
             return
         now, managers = self._clock.now(), self._config().managers
-        ways = [facts.Way(**each) for each in health.ways_to(managers)] if "ports" in self._doubted else ()
+        ways = (
+            [facts.Way(**each) for each in health.ways_to(managers)]
+            if "ports" in self._suspect_checks
+            else ()
+        )
         state = await asyncio.to_thread(
-            facts.gather, self._config(), now, now, ways, resolving="dns" in self._doubted
+            facts.gather, self._config(), now, now, ways, resolving="dns" in self._suspect_checks
         )
         self._thorough = [each for each in checks.findings(state) if each.check not in AT_HAND]
-        self._doubted = {each.check for each in self._thorough}
+        self._suspect_checks = {each.check for each in self._thorough}
         self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._thorough else HEALTHY_PERIOD)

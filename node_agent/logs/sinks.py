@@ -23,7 +23,7 @@ from pyswarm.validation.log_drivers import facility_number
 
 JOURNAL = "/run/systemd/journal/socket"
 LOCAL_SYSLOG = "/dev/log"
-PATIENCE = 5.0
+TIMEOUT = 5.0
 """The timeout in seconds for connecting to a server or sending a message."""
 _CHUNK = 1420
 _MOST_CHUNKS = 128
@@ -82,7 +82,7 @@ def _connected(address: str, port: int) -> socket.socket:
         return _unix(where.path, kinds)
     host, number = where.hostname or "localhost", where.port or port
     if where.scheme != "udp":
-        return socket.create_connection((host, number), PATIENCE)
+        return socket.create_connection((host, number), TIMEOUT)
     family, kind, protocol, _, target = socket.getaddrinfo(host, number, type=socket.SOCK_DGRAM)[0]
     connection = socket.socket(family, kind, protocol)
     connection.connect(target)
@@ -92,7 +92,7 @@ def _connected(address: str, port: int) -> socket.socket:
 def _unix(path: str, kinds: Sequence[socket.SocketKind]) -> socket.socket:
     for kind in kinds:
         connection = socket.socket(socket.AF_UNIX, kind)
-        connection.settimeout(PATIENCE)
+        connection.settimeout(TIMEOUT)
         try:
             connection.connect(path)
         except OSError:

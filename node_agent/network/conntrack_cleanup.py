@@ -152,7 +152,7 @@ def _host_ports(ports: PortPlan) -> dict[int, str]:
     found: dict[int, str] = {}
     for name in ("bound", "ports"):
         for key, value in sorted(ports.host.elements.get(name, {}).items()):
-            words = key.split(" . ")
-            if words[-2] == "udp":
-                found[int(words[-1])] = found.get(int(words[-1]), "") + f"{key}:{value};"
+            fields = key.split(" . ")
+            if fields[-2] == "udp":
+                found[int(fields[-1])] = found.get(int(fields[-1]), "") + f"{key}:{value};"
     return found

@@ -134,7 +134,7 @@ class Fabric:
         """Reopen a previous agent's overlay namespace, or create it. Raises Fatal if the kernel lacks a feature."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._out = HostSide(self._directory, self._prefix)
-        self.node = self._out.look(self.node)
+        self.node = self._out.complete_node(self.node)
         self._local = local_plan(self.node)
         load_bridge_filter()
         raise_neighbour_limits()
@@ -181,8 +181,8 @@ class Fabric:
 
     def _remove_links(self) -> None:
         links = self._inside.route.links()
-        doomed = sorted(link.index for link in links if link.kind in ("vxlan", "bridge"))
-        self._inside.route.run(link_messages.link_delete(index=index) for index in doomed)
+        to_delete = sorted(link.index for link in links if link.kind in ("vxlan", "bridge"))
+        self._inside.route.run(link_messages.link_delete(index=index) for index in to_delete)
 
     @property
     def _inside(self) -> _Inside:
@@ -412,11 +412,11 @@ class Fabric:
         links = {link.index: link for link in route.links()}
         plans = wanted.networks.values()
         ours = {plan.index for plan in plans} | {plan.vxlan_index for plan in plans if plan.vxlan}
-        strangers = [
+        unplanned = [
             i for i, link in sorted(links.items()) if link.kind in ("bridge", "vxlan") and i not in ours
         ]
-        route.run(link_messages.link_delete(index=index) for index in strangers)
-        fixed = [f"link {links[index].name}" for index in strangers]
+        route.run(link_messages.link_delete(index=index) for index in unplanned)
+        fixed = [f"link {links[index].name}" for index in unplanned]
         made, failed = self._connect(wanted.networks)
         fixed += ["tunnel to the nodes of encrypted networks"] if made else []
         actual = read_actual(route)
@@ -582,14 +582,14 @@ class Fabric:
     def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
         """Return resolver sockets for a namespace that an earlier attach completed, or None if it is incomplete."""
 
-        def look() -> dns.Sockets | None:
+        def reopen_if_complete() -> dns.Sockets | None:
             with contextlib.closing(netlink.Socket()) as inner:
                 there = {cidr for _, cidr in inner.addresses()}
             if not all(a in there for interface in plan.interfaces for a in interface.addresses):
                 return None
             return dns.open_sockets()
 
-        return namespaces.inside(path, look)
+        return namespaces.inside(path, reopen_if_complete)
 
     def adopt(self, path: Path) -> dns.Sockets:
         """Open the resolver sockets of a running task that a previous agent attached."""

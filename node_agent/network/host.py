@@ -77,7 +77,7 @@ class Forwarding:
         self._v6 = v6
         self._before = directory / ("ip6_forward" if v6 else "ip_forward")
         self._closed = directory / ("not_forwarded6" if v6 else "not_forwarded")
-        self._heeding = directory / "heeding_routers"
+        self._accept_ra_file = directory / "heeding_routers"
         self._conf = sysctls / "ipv6" / "conf"
         self._switch = self._conf / "all" / "forwarding" if v6 else sysctls / "ipv4" / "ip_forward"
 
@@ -95,17 +95,19 @@ class Forwarding:
             if before.strip() == "0":
                 self._closed.write_text("\n".join(_pairs(links)))
                 if self._v6:
-                    self._heed_advertisements()
+                    self._keep_accepting_advertisements()
             self._before.write_text(before)
         if self._switch.read_text().strip() != "1":
             self._switch.write_text("1")
 
-    def _heed_advertisements(self) -> None:
+    def _keep_accepting_advertisements(self) -> None:
         """Set accept_ra to 2 where it was 1. Otherwise enabling IPv6 forwarding would make the host ignore router
         advertisements and lose its default route."""
-        heeding = [path for path in sorted(self._conf.glob("*/accept_ra")) if path.read_text().strip() == "1"]
-        self._heeding.write_text("\n".join(path.parent.name for path in heeding))
-        for path in heeding:
+        accepting = [
+            path for path in sorted(self._conf.glob("*/accept_ra")) if path.read_text().strip() == "1"
+        ]
+        self._accept_ra_file.write_text("\n".join(path.parent.name for path in accepting))
+        for path in accepting:
             _write(path, "2")
 
     @property
@@ -137,14 +139,14 @@ class Forwarding:
             if not others:
                 self._switch.write_text(before)
                 if self._v6:
-                    self._heed_as_before()
+                    self._restore_accept_ra()
             self._before.unlink()
             self._closed.unlink(missing_ok=True)
 
-    def _heed_as_before(self) -> None:
+    def _restore_accept_ra(self) -> None:
         with contextlib.suppress(FileNotFoundError):
-            names = self._heeding.read_text().splitlines()
-            self._heeding.unlink()
+            names = self._accept_ra_file.read_text().splitlines()
+            self._accept_ra_file.unlink()
             for name in names:
                 with contextlib.suppress(OSError):  # the link is gone
                     _write(self._conf / name / "accept_ra", "1")

@@ -64,7 +64,7 @@ class HostSide:
 
     # ------------------------------------------------------------------------------------ the machine
 
-    def look(self, node: Node) -> Node:
+    def complete_node(self, node: Node) -> Node:
         """Return `node` with its MTU and the addresses of the veth pair between the host and the overlay
         namespace filled in.
 

@@ -16,7 +16,7 @@ from collections import deque
 from collections.abc import Mapping
 from typing import cast
 
-from node_agent.network.tcp_proxy import SERVING, Carrier, Target, tell
+from node_agent.network.tcp_proxy import SERVING, Carrier, Target, send_port
 from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
 
@@ -139,7 +139,7 @@ class Relay:
         if self.helper is None or self._helping is None:
             return
         try:
-            tell(self.helper, port, listening, target)
+            send_port(self.helper, port, listening, target)
         except OSError:  # it has exited or is hung: accept the connections here again
             self._helping.cancel()
 
@@ -180,7 +180,7 @@ class Relay:
             return
         helper.settimeout(_HELPER_TIMEOUT)
         for number, listening in self._listeners.items():
-            tell(helper, number, listening, self._served["tcp", number])
+            send_port(helper, number, listening, self._served["tcp", number])
         self.helper = helper
         self._carrier.pause(True)
 

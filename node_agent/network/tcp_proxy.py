@@ -198,7 +198,7 @@ async def _carry(client: socket.socket, target: Target) -> None:
 # ------------------------------------------------------------------------------------ the process
 
 
-def tell(
+def send_port(
     control: socket.socket, port: int, listening: socket.socket | None, target: Target = ("", 0)
 ) -> None:
     """Tell the helper process to accept connections on a port, or, without a socket, to stop."""
@@ -216,7 +216,7 @@ async def _serve(control: socket.socket) -> None:
 
     carrier = Carrier(taken)
 
-    def hear() -> None:
+    def read_control() -> None:
         data, descriptors, _, _ = socket.recv_fds(control, _MESSAGE, 1)
         if not data:
             ended.set()  # the agent has exited
@@ -228,7 +228,7 @@ async def _serve(control: socket.socket) -> None:
             carrier.drop(port)
 
     control.setblocking(False)
-    loop.add_reader(control, hear)
+    loop.add_reader(control, read_control)
     control.send(SERVING)
     while not ended.is_set() and (carrier.busy or loop.time() - last < IDLE):
         with suppress(TimeoutError):

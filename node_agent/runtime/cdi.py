@@ -189,19 +189,21 @@ def _listed(devices: Devices) -> str:
 # ------------------------------------------------------------------------------------------ the container
 
 
-def inject(config: Json, devices: Sequence[Device], look: Callable[[str], DeviceNode | None]) -> None:
-    """Apply the devices' edits to an OCI configuration. `look` finds a device node on the host. Raises Invalid if an
-    edit cannot be applied."""
+def inject(config: Json, devices: Sequence[Device], find_device: Callable[[str], DeviceNode | None]) -> None:
+    """Apply the devices' edits to an OCI configuration.
+
+    `find_device` finds a device node on the host. Raises Invalid if an edit cannot be applied.
+    """
     done: list[Json] = []
     for device in devices:
         for edits in (device.common, device.edits):
             if edits and not any(edits is other for other in done):
                 done.append(edits)
-                _apply(config, edits, device.name, look)
+                _apply(config, edits, device.name, find_device)
     config["linux"] = config.pop("linux")  # `linux` must stay the last key (see `Bundle.text`)
 
 
-def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNode | None]) -> None:
+def _apply(config: Json, edits: Json, name: str, find_device: Callable[[str], DeviceNode | None]) -> None:
     if unknown := sorted(key for key, value in edits.items() if value and key not in _SUPPORTED):
         raise Invalid(f"devices: {name} needs {', '.join(unknown)}, which is not supported")
     process = config["process"]
@@ -210,7 +212,7 @@ def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNod
     groups = (*process["user"]["additionalGids"], *(edits.get("additionalGids") or ()))
     process["user"]["additionalGids"] = list(dict.fromkeys(groups))
     for node in edits.get("deviceNodes") or ():
-        _add_node(config, node, name, look)
+        _add_node(config, node, name, find_device)
     for mount in edits.get("mounts") or ():
         target = mount["containerPath"]
         made = {"destination": target, "type": mount.get("type") or "bind", "source": mount["hostPath"]}
@@ -221,10 +223,10 @@ def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNod
         config.setdefault("hooks", {}).setdefault(hook["hookName"], []).append(made)
 
 
-def _add_node(config: Json, node: Json, name: str, look: Callable[[str], DeviceNode | None]) -> None:
+def _add_node(config: Json, node: Json, name: str, find_device: Callable[[str], DeviceNode | None]) -> None:
     """Add a device node as specified, taking unspecified attributes from the host's node."""
     path, source = node["path"], node.get("hostPath") or node["path"]
-    there = look(source)
+    there = find_device(source)
     if there is None and (node.get("type") is None or node.get("major") is None):
         raise Invalid(f"devices: {name} needs {source}, which this node does not have")
     found = there or DeviceNode(path=path, kind="c", major=0, minor=0)

@@ -155,14 +155,16 @@ def _pid(answer: bytes, request: Start) -> int:
     pid = int(message.get("data", message.get("pid", -1)))
     if pid > 0:
         return pid
-    words = message.get("message") or ""
-    if words:
-        raise Invalid(runtime_error_message(words))
+    error_text = message.get("message") or ""
+    if error_text:
+        raise Invalid(runtime_error_message(error_text))
     with suppress(OSError):
-        words = request.errors.read_text(errors="replace").strip()
+        error_text = request.errors.read_text(errors="replace").strip()
     if answer:
-        raise Invalid(runtime_error_message(words) or f"{request.runtime} failed without an error message")
-    raise Fatal(f"conmon exited immediately: {words or 'no error message'}")
+        raise Invalid(
+            runtime_error_message(error_text) or f"{request.runtime} failed without an error message"
+        )
+    raise Fatal(f"conmon exited immediately: {error_text or 'no error message'}")
 
 
 _MESSAGE = re.compile(r'msg="((?:[^"\\]|\\.)*)"')
@@ -171,7 +173,7 @@ _MESSAGE = re.compile(r'msg="((?:[^"\\]|\\.)*)"')
 def runtime_error_message(text: str) -> str:
     """Extract the message from an OCI runtime's error output, without log fields and repeated prefixes."""
     found: Sequence[str] = _MESSAGE.findall(text)
-    words = found[-1].replace('\\"', '"').replace("\\\\", "\\") if found else text.strip()
+    error_text = found[-1].replace('\\"', '"').replace("\\\\", "\\") if found else text.strip()
     for prefix in (
         "runc create failed: ",
         "runc run failed: ",
@@ -179,5 +181,5 @@ def runtime_error_message(text: str) -> str:
         "unable to start container process: ",
         "container_linux.go",
     ):
-        words = words.removeprefix(prefix)
-    return words.strip().removesuffix(": unknown")
+        error_text = error_text.removeprefix(prefix)
+    return error_text.strip().removesuffix(": unknown")

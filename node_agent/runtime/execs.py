@@ -246,8 +246,8 @@ class Exec:
                         await self._next()
             return self.code(), bytes(kept)
         except TimeoutError:
-            said = f"Health check exceeded timeout ({timeout:g}s)".encode()
-            return 124, b": ".join(filter(None, (said, bytes(kept))))
+            notice = f"Health check exceeded timeout ({timeout:g}s)".encode()
+            return 124, b": ".join(filter(None, (notice, bytes(kept))))
         finally:
             self.kill()
             self.close()

@@ -217,10 +217,12 @@ class Conmon:
         container = self._need(task_id)
         if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
             return
-        code, words = await self._runtimes.run(container.record.runtime, "start", task_id)
-        over = "already running" in words or "has stopped" in words  # its exit may not have been noticed yet
+        code, output = await self._runtimes.run(container.record.runtime, "start", task_id)
+        over = (
+            "already running" in output or "has stopped" in output
+        )  # its exit may not have been noticed yet
         if code and not container.ended.done() and not over:
-            raise Invalid(conmon.runtime_error_message(words))
+            raise Invalid(conmon.runtime_error_message(output))
 
     async def kill(self, task_id: str, signal: str) -> None:
         """Send a signal, by name or number, to the container's init.
@@ -240,12 +242,12 @@ class Conmon:
     async def pause(self, task_id: str, paused: bool) -> None:
         """Pause or unpause all processes of a running container."""
         container = self._need_running(task_id)
-        code, words = await self._runtimes.run(
+        code, output = await self._runtimes.run(
             container.record.runtime, "pause" if paused else "resume", task_id
         )
         if code:
             verb = "paused" if paused else "resumed"
-            raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_error_message(words)}")
+            raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_error_message(output)}")
 
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
@@ -253,14 +255,14 @@ class Conmon:
         place = container.bundle / "resources.json"
         place.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
         try:
-            code, words = await self._runtimes.run(
+            code, output = await self._runtimes.run(
                 container.record.runtime, "update", "--resources", str(place), task.id
             )
         finally:
             place.unlink()
         if code:
             raise Invalid(
-                f"the container's resource limits cannot be changed: {conmon.runtime_error_message(words)}"
+                f"the container's resource limits cannot be changed: {conmon.runtime_error_message(output)}"
             )
 
     def processes(self, task_id: str) -> Sequence[int]:
@@ -382,14 +384,14 @@ class Conmon:
             pause *= 2
         if runc_shortcuts.delete(container, self._runtimes.root):
             return
-        code, words = await self._runtimes.run(
+        code, output = await self._runtimes.run(
             container.record.runtime, "delete", "--force", container.task_id
         )
         left = not cgroups.remove(self.layout, container.record.cgroup)
-        if (code and "does not exist" not in words) or left:
+        if (code and "does not exist" not in output) or left:
             raise Unavailable(
                 f"the container of task {container.task_id} cannot be removed: "
-                f"{conmon.runtime_error_message(words) or 'processes are left in its cgroup'}"
+                f"{conmon.runtime_error_message(output) or 'processes are left in its cgroup'}"
             )
 
     def _remove_files(self, task_id: str) -> None:

@@ -67,16 +67,16 @@ class OciRuntimes:
         try:
             await readable(descriptor)
             os.set_blocking(reader, False)
-            words = b""
+            output = b""
             with suppress(BlockingIOError):
-                words = os.read(reader, 1 << 16)
+                output = os.read(reader, 1 << 16)
         finally:
             if process.poll() is None:
                 process.kill()
                 process.wait()
             os.close(descriptor)
             os.close(reader)
-        return process.returncode, words.decode(errors="replace")
+        return process.returncode, output.decode(errors="replace")
 
 
 def _spawn(argv: Sequence[str], environment: dict[str, str]) -> tuple[subprocess.Popen[bytes], int]:

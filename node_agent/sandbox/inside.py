@@ -25,7 +25,7 @@ from pyswarm.images.dockerfiles import PACKED
 CONTEXT, RESULT = "context.tar", "image.tar"
 
 
-def _say(line: str) -> None:
+def _print_progress(line: str) -> None:
     sys.stdout.write(f"{line}\n")
     sys.stdout.flush()
 
@@ -49,7 +49,7 @@ async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
     # network.
     request = replace(request, network="host")
     sent = request.context == "-"
-    image_id = await images.build(_unpacked(request) if sent else request, _say, own_context=sent)
+    image_id = await images.build(_unpacked(request) if sent else request, _print_progress, own_context=sent)
     await images.save([image_id], STORE / RESULT)
 
 

@@ -90,14 +90,14 @@ def main() -> int:
     os.umask(0o022)
     Path("/proc/self/oom_score_adj").write_text("1000")  # a node that runs out of memory kills builds first
     _change_root(Path(sys.argv[1]), Path(sys.argv[2]))
-    (unshared, tell_unshared), (mapped, tell_mapped) = os.pipe(), os.pipe()
+    (unshared, signal_unshared), (mapped, signal_mapped) = os.pipe(), os.pipe()
     if (child := os.fork()) == 0:
-        _enter_user_namespace(tell_unshared, mapped)
-    os.close(tell_unshared)
+        _enter_user_namespace(signal_unshared, mapped)
+    os.close(signal_unshared)
     if os.read(unshared, 1):
         for name in ("uid_map", "gid_map"):
             Path(f"/proc/{child}/{name}").write_text(f"0 {FIRST_ID} {IDS}\n")
-        os.write(tell_mapped, b".")
+        os.write(signal_mapped, b".")
     while (ended := os.wait())[0] != child:  # the first process also reaps orphans
         pass
     return int(ended[1] != 0)

@@ -103,7 +103,7 @@ def perform(directory: Path) -> None:
     try:
         packages = packing.fitting(job.packages, here)
         check(packages)
-        former = _former(here, packages, directory)
+        previous = _pack_previous(here, packages, directory)
     except (Failure, packing.Unpackable) as error:
         note(directory, "taken back", str(error))  # nothing was changed yet
         return
@@ -115,12 +115,12 @@ def perform(directory: Path) -> None:
         note(directory, "trying")
         _wait_until_confirmed(job, directory)
     except Failure as error:
-        note(directory, *_roll_back(job, former, str(error)))
+        note(directory, *_roll_back(job, previous, str(error)))
         return
     note(directory, "done")
 
 
-def _former(here: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
+def _pack_previous(here: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
     """Pack the current installation for a rollback. Nothing is needed if the new version is installed next to it."""
     if here.kind != "deb" and packages[0].endswith(".deb"):
         return []
@@ -129,10 +129,10 @@ def _former(here: packing.Installed, packages: Sequence[str], directory: Path) -
     return [str(packing.pack(here.kind, place))]
 
 
-def _roll_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str]:
+def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:
     try:
-        if former:
-            install(former)
+        if previous:
+            install(previous)
         _restart(sys.executable, job)
     except Failure as error:
         return "failed", f"{reason}; and the previous version no longer starts: {error}"
@@ -208,8 +208,8 @@ def _run(*command: str) -> None:
         cwd="/",
     )
     if done.returncode:
-        said = (done.stderr.strip() or done.stdout.strip()).splitlines()
-        raise Failure("\n".join(said[-4:]) or f"{command[0]} exited with code {done.returncode}")
+        lines = (done.stderr.strip() or done.stdout.strip()).splitlines()
+        raise Failure("\n".join(lines[-4:]) or f"{command[0]} exited with code {done.returncode}")
 
 
 def _checked(directory: Path) -> str | None:

@@ -76,9 +76,9 @@ def keep_origin(origin: Mapping[str, Any]) -> None:
 def _system() -> str:
     if not Path("/usr/bin/dpkg").exists():
         return ""
-    said = _fields(Path("/etc/os-release").read_text(), "=")
+    fields = _fields(Path("/etc/os-release").read_text(), "=")
     architecture = _output("dpkg", "--print-architecture")
-    return f"{said['ID']}{said.get('VERSION_ID', '')}_{architecture}".replace('"', "")
+    return f"{fields['ID']}{fields.get('VERSION_ID', '')}_{architecture}".replace('"', "")
 
 
 def _fields(text: str, between: str) -> dict[str, str]:
@@ -122,8 +122,8 @@ def _deb(directory: Path) -> Path:
     """Rebuild the Debian package from dpkg's lists. Files on the same disk are hard-linked instead of copied."""
     fields = _output("dpkg-query", "-s", "pyswarm")
     kept = [line for line in fields.splitlines() if not line.startswith("Status:")]
-    said = _fields("\n".join(kept), ": ")
-    target = directory / f"pyswarm_{said['Version']}_{said['Architecture']}.deb"
+    package_fields = _fields("\n".join(kept), ": ")
+    target = directory / f"pyswarm_{package_fields['Version']}_{package_fields['Architecture']}.deb"
     with tempfile.TemporaryDirectory(dir=directory) as name:
         tree = Path(name)
         tree.chmod(0o755)

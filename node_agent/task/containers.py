@@ -111,9 +111,9 @@ class Containers:
         process = await asyncio.create_subprocess_exec(
             program, *words, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
         )
-        output, complaint = await process.communicate()
+        output, errors = await process.communicate()
         if process.returncode:
-            raise Invalid(f"ps: {complaint.decode(errors='replace').strip()}")
+            raise Invalid(f"ps: {errors.decode(errors='replace').strip()}")
         return table(output.decode(errors="replace"), self._runtime.processes(task))
 
     async def commit(self, asked: Target, image: node_commands.Commit) -> str:

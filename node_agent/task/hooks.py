@@ -35,8 +35,8 @@ async def run(
         return f"{where} took longer than {timeout:g} s"
     except (PyswarmError, OSError) as error:
         return f"{where}: {error}"
-    said = " ".join(output.decode(errors="replace").split())[:200]
-    return f"{where} exited with code {code}: {said}" if code else ""
+    excerpt = " ".join(output.decode(errors="replace").split())[:200]
+    return f"{where} exited with code {code}: {excerpt}" if code else ""
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

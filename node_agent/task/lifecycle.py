@@ -261,6 +261,6 @@ def waiting_message(policy: HealthPolicy, health: Health) -> str:
     """Return the message that `ps` shows while a container is not healthy yet."""
     if not health.probes:
         return "starting container, waiting for the first health check"
-    said = " ".join(health.output.split())[:120]
+    excerpt = " ".join(health.output.split())[:120]
     failed = f"{health.streak}/{policy.retries} failed checks" if health.streak else "not healthy yet"
-    return f"starting container, {failed}: {said}" if said else f"starting container, {failed}"
+    return f"starting container, {failed}: {excerpt}" if excerpt else f"starting container, {failed}"

@@ -48,19 +48,19 @@ class ManagerLink:
         """
         self._heartbeat = heartbeat
         self._fenced = fenced
-        self._heard = asyncio.Event()
+        self._contact = asyncio.Event()
 
-    def heard(self) -> None:
+    def record_contact(self) -> None:
         """Record that a manager has responded."""
-        self._heard.set()
-        self._heard = asyncio.Event()
+        self._contact.set()
+        self._contact = asyncio.Event()
 
     async def may_restart(self, task_id: str, delay: float) -> bool:
         """Wait `delay` seconds, and return whether the node should restart the task's container itself.
 
         Returns False as soon as a manager answers, or if the task may have failed over to another node.
         """
-        heard = self._heard
-        if await self._heartbeat() or await within(max(delay, SHORTEST_WAIT), heard.wait()):
+        contact = self._contact
+        if await self._heartbeat() or await within(max(delay, SHORTEST_WAIT), contact.wait()):
             return False
         return not self._fenced(task_id)

@@ -28,7 +28,7 @@ class Preparation:
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         self._dependencies = context.dependencies
-        self.lender: RunningTask | None = None
+        self.network_owner: RunningTask | None = None
         """The task whose network namespace this task shares."""
 
     def asked(self, task: Task) -> tuple[Task, Sequence[str]]:
@@ -115,7 +115,11 @@ class Preparation:
         A container that shares another task's network namespace takes that task's host name, to match the
         shared /etc/hostname.
         """
-        return self.lender.task if self.lender is not None and not task.spec.container.hostname else task
+        return (
+            self.network_owner.task
+            if self.network_owner is not None and not task.spec.container.hostname
+            else task
+        )
 
     async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
         lower = await self._context.images.mount(image)
@@ -129,8 +133,8 @@ class Preparation:
         the mounts for hosts, hostname and resolv.conf."""
         mode = task.spec.container.network_mode
         if mode.startswith(JOINING):
-            self.lender = self._dependencies.owner(mode)
-        owner = self.lender.task if self.lender is not None else task
+            self.network_owner = self._dependencies.owner(mode)
+        owner = self.network_owner.task if self.network_owner is not None else task
         mounts = await self._context.network.attach(owner)
         return "" if mode == "host" else owner.id, mounts
 

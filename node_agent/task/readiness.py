@@ -16,7 +16,7 @@ _LOOPBACK = ("0100007F", "00000000000000000000000001000000")
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.01, 0.25
 
 
-PUBLISHED_PATIENCE, EXPOSED_PATIENCE = 5.0, 1.0
+PUBLISHED_TIMEOUT, EXPOSED_TIMEOUT = 5.0, 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +35,10 @@ def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
     if not task.networks or not task.service_id or task.job_iteration is not None:
         return None
     if published := frozenset(port.target_port for port in task.endpoint.ports if port.protocol == "tcp"):
-        return ReadinessProbe(published, PUBLISHED_PATIENCE)
+        return ReadinessProbe(published, PUBLISHED_TIMEOUT)
     known = {port.partition("/")[0] for port in exposed if not port.endswith(("/udp", "/sctp"))}
     ports = frozenset(int(port) for port in known if port.isdecimal())
-    return ReadinessProbe(ports, EXPOSED_PATIENCE) if ports else None
+    return ReadinessProbe(ports, EXPOSED_TIMEOUT) if ports else None
 
 
 async def opened(pid: int, readiness: ReadinessProbe) -> None:

@@ -126,8 +126,8 @@ class Supervisor:
     @property
     def grace(self) -> float:
         """Seconds from the stop signal to SIGKILL, according to the task's spec."""
-        said = self.task.spec.container.stop_grace_period
-        return DEFAULT_GRACE if said is None else said
+        period = self.task.spec.container.stop_grace_period
+        return DEFAULT_GRACE if period is None else period
 
     @property
     def added_groups(self) -> tuple[str, ...]:
@@ -523,7 +523,7 @@ class Supervisor:
         mode = self.task.spec.container.network_mode
         if not mode.startswith(JOINING) or not standalone.stops_with_network_owner(self.task):
             return await self._keep()
-        owner = self._preparation.lender or self._dependencies.owner(mode)
+        owner = self._preparation.network_owner or self._dependencies.owner(mode)
         error = await first_result(self._keep(), owner.gone.wait())
         return reason(Code.NETWORK_OWNER_STOPPED, task=owner.task.name) if error is None else error
 
@@ -643,11 +643,11 @@ class Supervisor:
         """Remove the container and its namespace, which frees its host ports and addresses. The replacement task may
         need them, so this happens before the terminal status is reported."""
         await asyncio.gather(
-            self._insist("delete the container", lambda: self._runtime.delete(self.id)),
-            self._insist("delete its network namespace", lambda: self._network.detach(self.id)),
+            self._retry_cleanup("delete the container", lambda: self._runtime.delete(self.id)),
+            self._retry_cleanup("delete its network namespace", lambda: self._network.detach(self.id)),
         )
 
-    async def _insist(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _retry_cleanup(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run a cleanup step, retrying while the machine is out of a resource. Other errors are only logged."""
         while True:
             try:

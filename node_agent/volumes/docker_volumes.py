@@ -34,78 +34,82 @@ class DockerVolumes:
         begins.
         """
 
-    async def copy_in(self, asked: ask.ImportDockerVolume) -> ask.Nothing:
+    async def copy_in(self, request: ask.ImportDockerVolume) -> ask.Nothing:
         """Copy a Docker volume, in full or incrementally, next to this node's volume of the given name.
 
         Docker's volume is only read.
         """
         moves = self._storage.moves
-        async with self._turns[asked.docker_name]:
-            source = await _directory(asked.socket, asked.docker_name)
-            if asked.final:
-                await _require_unused(asked.socket, asked.docker_name)
-            if not asked.since:
-                await moves.make_space(asked.name, await disk.usage(source))
-            notes = await self._notes(asked.name, fresh=not asked.since)
+        async with self._turns[request.docker_name]:
+            source = await _directory(request.socket, request.docker_name)
+            if request.final:
+                await _require_unused(request.socket, request.docker_name)
+            if not request.since:
+                await moves.make_space(request.name, await disk.usage(source))
+            notes = await self._notes(request.name, fresh=not request.since)
             sender = VolumeSender(source, notes / "sent", blocks=True)
-            async with aclosing(sender.send(asked.number, asked.since, in_use=not asked.final)) as pieces:
-                await moves.receive(asked.name, asked.number, asked.since, pieces, blocks=True)
-            if asked.final:
-                if await digest(source) != await moves.digest(asked.name, arriving=True):
-                    raise Conflict(_DIFFERS.format(asked.docker_name))
-                await _require_unused(asked.socket, asked.docker_name)
+            async with aclosing(
+                sender.send(request.number, request.since, in_use=not request.final)
+            ) as pieces:
+                await moves.receive(request.name, request.number, request.since, pieces, blocks=True)
+            if request.final:
+                if await digest(source) != await moves.digest(request.name, arriving=True):
+                    raise Conflict(_DIFFERS.format(request.docker_name))
+                await _require_unused(request.socket, request.docker_name)
                 await asyncio.to_thread(remove_tree, notes)
         return {}
 
-    async def is_same(self, asked: ask.CompareDockerVolume) -> bool:
+    async def is_same(self, request: ask.CompareDockerVolume) -> bool:
         """Return whether the files of this node's volume have the same metadata as those of the Docker
         volume.
         """
-        theirs = await digest(await _directory(asked.socket, asked.docker_name))
+        theirs = await digest(await _directory(request.socket, request.docker_name))
         try:
-            return theirs == await digest(self._storage.moves.data(asked.name))
+            return theirs == await digest(self._storage.moves.data(request.name))
         except Invalid:  # a file vanished while it was listed
             return False
 
-    async def copy_out(self, asked: ask.ExportDockerVolume) -> int:
+    async def copy_out(self, request: ask.ExportDockerVolume) -> int:
         """Copy this node's volume, in full or incrementally, into a spare Docker volume.
 
         Returns the inode of the spare volume's directory.
         """
-        async with self._turns[asked.docker_name]:
-            source = self._storage.moves.data(asked.name)
-            await _require_unused(asked.socket, asked.docker_name)
-            if asked.final and (users := self._storage.uses.of(asked.name)):
-                raise Conflict(f"volume {asked.name} is in use on this node by {', '.join(users)}")
-            target = await _spare(asked.socket, asked.docker_name, asked.spare)
-            if not asked.since:
+        async with self._turns[request.docker_name]:
+            source = self._storage.moves.data(request.name)
+            await _require_unused(request.socket, request.docker_name)
+            if request.final and (users := self._storage.uses.of(request.name)):
+                raise Conflict(f"volume {request.name} is in use on this node by {', '.join(users)}")
+            target = await _spare(request.socket, request.docker_name, request.spare)
+            if not request.since:
                 await asyncio.to_thread(empty_directory, target)
                 disk.require_space(target, await disk.usage(source), "the copy in Docker's data directory")
-            notes = await self._notes(asked.name, fresh=not asked.since)
+            notes = await self._notes(request.name, fresh=not request.since)
             sender = VolumeSender(source, notes / "sent", blocks=True)
             receiver = VolumeReceiver(target, notes / "receiving", blocks=True)
-            async with aclosing(sender.send(asked.number, asked.since, in_use=not asked.final)) as pieces:
-                await receiver.receive(pieces, whole=not asked.since)
-            if asked.final:
+            async with aclosing(
+                sender.send(request.number, request.since, in_use=not request.final)
+            ) as pieces:
+                await receiver.receive(pieces, whole=not request.since)
+            if request.final:
                 if await digest(source) != await digest(target):
-                    raise Conflict(_DIFFERS.format(asked.name))
+                    raise Conflict(_DIFFERS.format(request.name))
                 await asyncio.to_thread(remove_tree, notes)
             return target.stat().st_ino
 
-    async def swap(self, asked: ask.SwapDockerVolume) -> ask.Nothing:
+    async def swap(self, request: ask.SwapDockerVolume) -> ask.Nothing:
         """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already
         did.
         """
-        async with self._turns[asked.docker_name]:
-            volume = await _directory(asked.socket, asked.docker_name)
-            if volume.stat().st_ino != asked.inode:
-                spare = await _directory(asked.socket, asked.spare)
-                if spare.stat().st_ino != asked.inode:
+        async with self._turns[request.docker_name]:
+            volume = await _directory(request.socket, request.docker_name)
+            if volume.stat().st_ino != request.inode:
+                spare = await _directory(request.socket, request.spare)
+                if spare.stat().st_ino != request.inode:
                     raise Conflict(
-                        f"Docker's volume {asked.spare} is not the copy that pyswarm made of "
-                        f"{asked.docker_name}"
+                        f"Docker's volume {request.spare} is not the copy that pyswarm made of "
+                        f"{request.docker_name}"
                     )
-                await _require_unused(asked.socket, asked.docker_name)
+                await _require_unused(request.socket, request.docker_name)
                 try:
                     mounts.exchange(spare, volume)
                 except OSError as error:

@@ -51,9 +51,9 @@ async def output(*argv: str) -> bytes:
     """Run a command and return its output. Raises Invalid with its last error lines."""
     async with running(argv, asyncio.subprocess.DEVNULL) as process:
         assert process.stdout is not None, "stdout is a pipe"
-        said = await process.stdout.read()
+        stdout = await process.stdout.read()
         await ended(process)
-        return said
+        return stdout
 
 
 @asynccontextmanager
@@ -101,7 +101,7 @@ async def running(
 
 async def ended(
     process: asyncio.subprocess.Process,
-    well: Collection[int] = (0,),
+    accepted: Collection[int] = (0,),
     wrong: Callable[[bytes], str] = lambda line: "",
     conflict: int | None = None,
 ) -> None:
@@ -115,7 +115,7 @@ async def ended(
     async for line in process.stderr:
         last.append(line)
         reason = reason or wrong(line)
-    if await process.wait() not in well or reason:
-        words = "; ".join(line.decode(errors="replace").strip() for line in last)
+    if await process.wait() not in accepted or reason:
+        message = "; ".join(line.decode(errors="replace").strip() for line in last)
         error = Conflict if process.returncode == conflict else Invalid
-        raise error(reason or words or f"a volume helper process exited with code {process.returncode}")
+        raise error(reason or message or f"a volume helper process exited with code {process.returncode}")

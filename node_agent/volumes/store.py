@@ -288,9 +288,9 @@ def _with_address(name: str, device: str, options: str) -> str:
     """Return the options with `addr` set to the server's IP address, resolving the host in the options or the
     device."""
     words = [word for word in options.split(",") if word]
-    said = next((word for word in words if word.startswith(("addr=", "ip="))), "")
+    given = next((word for word in words if word.startswith(("addr=", "ip="))), "")
     server = _SERVER.match(device.replace("\\", "/"))
-    host = said.partition("=")[2] or ((server["cifs"] or server["nfs"]).strip("[]") if server else "")
+    host = given.partition("=")[2] or ((server["cifs"] or server["nfs"]).strip("[]") if server else "")
     if not host:
         return options
     try:
@@ -298,7 +298,7 @@ def _with_address(name: str, device: str, options: str) -> str:
     except OSError as error:
         raise Invalid(f"volume {name}: cannot find the address of {host}: {error}") from error
     address = f"addr={found[0][4][0]}"
-    return ",".join([address if word == said else word for word in words] if said else [*words, address])
+    return ",".join([address if word == given else word for word in words] if given else [*words, address])
 
 
 # ------------------------------------------------------------------------------------------ copying

@@ -154,8 +154,8 @@ class Trash:
     def delete(self, id: str) -> None:
         """Delete a trash entry permanently. Raises NotFound."""
         with self._lock:
-            doomed = self._place(id).rename(self._directory / f"{id}.deleted")
-        remove_tree(doomed)
+            renamed = self._place(id).rename(self._directory / f"{id}.deleted")
+        remove_tree(renamed)
 
     def delete_moved(self, name: str) -> None:
         """Delete the old copies of a volume that moves left in the trash.

@@ -313,7 +313,7 @@ async def test_a_description_that_changes_during_registration_is_reported_afterw
         await manager.until(lambda: manager.sessions == 2)
         assert manager.told == ["old", "new"]
         await rig.worker.applied.get()
-        assert rig.session.said == NodeDescription(certificate_issuer="new")
+        assert rig.session.reported == NodeDescription(certificate_issuer="new")
 
 
 @pytest.mark.parametrize(("current_manager", "sessions"), [(True, 1), (False, 2)])

@@ -19,7 +19,7 @@ async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
     async def after(seconds, offset=0.0):
         nonlocal now
         now += seconds
-        await standing.look(offset)
+        await standing.check_if_due(offset)
         return [(each.check, each.severe) for each in standing.findings()]
 
     monkeypatch.setattr(facts, "gather", gather)

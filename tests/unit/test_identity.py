@@ -263,7 +263,7 @@ class Registered:
     again: asyncio.Event = field(default_factory=asyncio.Event)
 
     def reconnect(self) -> None:
-        self.said = with_trust(NodeDescription(), self.config)
+        self.reported = with_trust(NodeDescription(), self.config)
         self.again.set()
 
 
@@ -284,8 +284,8 @@ async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
     await asyncio.sleep(0)
 
     def told() -> bool:
-        assert session.said is not None
-        node = Node(id="n1", description=session.said)
+        assert session.reported is not None
+        node = Node(id="n1", description=session.reported)
         return settled(node, rotation.cert, pki.key_id(rotation.cert))
 
     renewed = ca.authority.sign(rotating, pki.create_request(config.cert("node.key")).decode(), Node(id="n1"))

@@ -77,7 +77,7 @@ async def test_a_manager_that_returns_during_the_delay_takes_over(bench):
         await bench.reaches("t1", S.RUNNING)
         bench.machine.exit("t1", 1)
         await bench.until(lambda: bench.heartbeats == 1)
-        bench.managers.heard()
+        bench.managers.record_contact()
         assert (await bench.reaches("t1", S.FAILED)).exit_code == 1
 
 

@@ -74,7 +74,7 @@ def plan_task(
     interfaces: list[Interface] = []
     for position, attachment in enumerate(task.networks):
         network = tables[attachment.network_id].network
-        wish = attachment_spec(task, attachment.network_id)
+        requested = attachment_spec(task, attachment.network_id)
         made = _interface(
             attachment,
             network,
@@ -83,11 +83,11 @@ def plan_task(
             answers=network.spec.ingress or position == way_in != ways_out[True],
         )
         # Use the same prefix lengths as Docker.
-        more = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in wish.link_local)
+        more = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in requested.link_local)
         interface = replace(
             made,
             addresses=(*made.addresses, *(a for a in more if network.spec.enable_ipv6 or is_v4(a))),
-            name=wish.interface_name or next(names),
+            name=requested.interface_name or next(names),
             index=position + 2,
         )
         interfaces.append(interface)

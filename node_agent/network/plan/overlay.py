@@ -126,13 +126,13 @@ _MOST_GONE = 64
 
 
 def gone_addresses(
-    former: NetworkTable | None, table: NetworkTable, gone: Iterable[str] = ()
+    previous: NetworkTable | None, table: NetworkTable, gone: Iterable[str] = ()
 ) -> tuple[str, ...]:
     """Return the addresses of a network's recently removed tasks: those already in `gone`, plus those that
     the previous table had and `table` lacks.
     """
     now = {member.address for member in by_address(table.members)}
-    left = [member.address for member in by_address(former.members)] if former is not None else []
+    left = [member.address for member in by_address(previous.members)] if previous is not None else []
     return tuple(address for address in dict.fromkeys((*gone, *left)) if address not in now)[-_MOST_GONE:]
 
 

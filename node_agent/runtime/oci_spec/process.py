@@ -31,8 +31,8 @@ def process_part(context: Context, caps: tuple[str, ...]) -> Json:
         "oomScoreAdj": _oom_score_adj(context),
     }
     if spec.tty:
-        said = len(spec.console_size) == 2 and all(0 < each < 1 << 16 for each in spec.console_size)
-        rows, cols = spec.console_size if said else (24, 80)
+        has_size = len(spec.console_size) == 2 and all(0 < each < 1 << 16 for each in spec.console_size)
+        rows, cols = spec.console_size if has_size else (24, 80)
         process["consoleSize"] = {"height": rows, "width": cols}
     limits = _rlimits(context)
     if limits:
