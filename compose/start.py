@@ -188,7 +188,10 @@ def read_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Sourc
 
 
 def read_env_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:
-    """Like `read_file`, for an env file, which has a lower size limit."""
+    """Read an env file's text, with a lower size limit than for Compose files.
+
+    Raises ComposeErrors that point to where the file was referenced.
+    """
     data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk)
     return decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
 

@@ -414,7 +414,10 @@ class LogPort(Protocol):
         ...
 
     def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
-        """Like `read`, but yield batches of raw lines as stored, without newlines. See `pyswarm.logs.batches`."""
+        """Yield the selected lines of a task's log in batches, raw as stored and without newlines.
+
+        See `pyswarm.logs.batches`.
+        """
         ...
 
 

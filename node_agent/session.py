@@ -349,7 +349,9 @@ class Session:
         await _at_most(SHUTDOWN_ACK_TIMEOUT, self._warned.wait())
 
     async def leave(self) -> None:
-        """Send the pending reports, notify the managers that nothing runs here any more, and make `run` return."""
+        """Send the pending status reports, notify the managers that nothing runs on this node any more, and
+        make `run` return.
+        """
         await _at_most(SHUTDOWN_ACK_TIMEOUT, self._outbox.confirmed())
         self._left = True
         if self._current is not None:

@@ -168,7 +168,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
 @_wait_options
 @connected
 async def promote(client: Client, name: str, **options: Any) -> None:
-    """Accept the new version that a service is testing as a canary, and continue its update."""
+    """Accept a service's canary version, and continue its update."""
     changed = await client.promote(await client.get(Service, name))
     click.echo(name)
     await converge(client, [changed.id], options)

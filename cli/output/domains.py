@@ -18,7 +18,9 @@ if TYPE_CHECKING:
     from pyswarm.specs import ServiceSpec
 
 WAIT = 60.0
-"""Seconds for which a command waits for certificates and proxies. The cluster goes on afterwards."""
+"""Seconds for which a command waits for certificates and proxies. After that the command returns, and the
+cluster keeps trying.
+"""
 _POLL = 0.1
 
 

@@ -1,7 +1,8 @@
 """Opens other firewalls that would block forwarded container traffic.
 
-A packet must pass every nftables table, so an accept rule in our table cannot override a drop in another. The rule has
-to be added to the other table."""
+A packet must pass every nftables table, so an accept rule in pyswarm's table cannot override a drop in
+another. The rule has to be added to the other table.
+"""
 
 from __future__ import annotations
 

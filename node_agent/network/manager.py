@@ -171,7 +171,7 @@ class NetworkManager:
         return self._fabric.machine_subnets()
 
     async def stop(self, *, remove: bool) -> None:
-        """Stop serving DNS. With `remove`, also delete all our namespaces, links and rules."""
+        """Stop serving DNS. With `remove`, also delete all of this agent's namespaces, links and rules."""
         await self._dns.close()
         await self._relay.close()
         self._flushing = self._repairing = self._watching = None

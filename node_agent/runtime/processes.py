@@ -1,4 +1,4 @@
-"""Helpers for watching processes that are not our children: pidfds, start times and exits."""
+"""Helpers for watching processes that are not the agent's children: pidfds, start times and exits."""
 
 from __future__ import annotations
 

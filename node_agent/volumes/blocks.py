@@ -35,7 +35,7 @@ FAILED, DIVERGED = 2, 3
 belong to.
 """
 FICLONE = 0x40049409
-"""See ioctl_ficlone(2)."""
+"""The ioctl request that makes one file share another's blocks (a reflink). See ioctl_ficlone(2)."""
 
 _CHUNK = 256 * BLOCK
 _HASH = 16

@@ -28,7 +28,10 @@ MOST = 60.0
 
 
 class Worker(Protocol):
-    """The worker methods that the freezer uses. Each raises NotFound for a task that is not running here."""
+    """The worker methods that the freezer uses.
+
+    Each raises NotFound for a task that is not running on this node.
+    """
 
     async def pause(self, task_id: str, paused: bool) -> None: ...
 

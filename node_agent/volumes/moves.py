@@ -213,7 +213,9 @@ class VolumeMoves:
         *,
         blocks: bool = False,
     ) -> None:
-        """Like `receive`, but over a direct connection from `node`, or from `pieces` if that node cannot connect."""
+        """Receive a volume transfer over a direct connection from `node`, or from the relayed `pieces` if
+        that node cannot connect.
+        """
         assert self.direct is not None, "the agent is running"
         async with (
             self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
@@ -349,7 +351,7 @@ class VolumeMoves:
     def _settle(self, name: str, labels: Mapping[str, str], copied: float) -> str:
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
-        # Left by a pass that was interrupted before the volume was used here.
+        # Left by a transfer that was interrupted before the volume was used on this node.
         if not (home / RECEIVED).exists():
             remove_tree(arriving)
         kept = self._clear_replaced(name)  # left by an interrupted attempt
@@ -390,7 +392,7 @@ class VolumeMoves:
         kept = f"{name[:200]}.kept-{moment:%Y%m%d-%H%M%S}"
         (self._root / kept).mkdir()
         data.rename(self._root / kept / "_data")
-        with suppress(FileNotFoundError):  # no task has written to it here
+        with suppress(FileNotFoundError):  # no task on this node has written to the volume
             (self._root / name / WRITER).rename(self._root / kept / WRITER)
         self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
         return kept

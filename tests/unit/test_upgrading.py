@@ -60,7 +60,7 @@ def test_no_node_is_upgraded_while_the_cluster_is_unhealthy() -> None:
             ["p_1+debian12_arm64.deb"],
             "none of the packages matches the node's system",
         ),
-        ("deb", "debian12_amd64", ["p.whl"], "a wheel cannot replace that"),
+        ("deb", "debian12_amd64", ["p.whl"], "a wheel cannot replace"),
         ("checkout", "debian12_amd64", ["p.whl"], "update /src with git"),
     ],
 )
