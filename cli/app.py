@@ -196,9 +196,7 @@ def _connection_error(error: Unreachable, target: str) -> Unavailable:
 def connected(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """Decorate an async command function so that click can call it, with a connected client as its first
-    argument.
-    """
+    """Decorate an async command function so that click can call it, with a connected client as its first argument."""
     return _callback(command, App.run)
 
 

@@ -1,5 +1,4 @@
-"""Caches what a context has learned about its cluster: the managers to fail over to, and the nodes' SSH
-addresses.
+"""Caches what a context has learned about its cluster: the managers to fail over to, and the nodes' SSH addresses.
 
 The cache is `nodes.json` in the context's directory, and can be deleted at any time.
 """

@@ -18,15 +18,12 @@ if TYPE_CHECKING:
 
 GRACE_PERIOD = 10.0
 STOP_MARGIN = 60.0
-"""Seconds to wait for a container to stop beyond its stop grace period. By then a working node has killed it.
-"""
+"""Seconds to wait for a container to stop beyond its stop grace period. By then a working node has killed it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """The services, tasks and networks that still exist while a stack, or some of its services, is being
-    removed.
-    """
+    """The services, tasks and networks that still exist while a stack, or some of its services, is being removed."""
 
     services: tuple[str, ...]
     tasks: tuple[Task, ...]

@@ -1,5 +1,4 @@
-"""Declares each mapping of a Compose file (a service, a port, ...) once, for both validation and typed
-access.
+"""Declares each mapping of a Compose file (a service, a port, ...) once, for both validation and typed access.
 
 A mapping is declared as a subclass of `Part`. Each of its attributes is a `Shape`, which defines the accepted
 syntax and the value's type. Wrapper functions add further properties, such as a default: `given(TEXT,
@@ -83,9 +82,7 @@ def of(part: type[P]) -> Shape[P]:
 
 
 class Part:
-    """Base class for declaring the keys of one mapping of a Compose file, such as a service or a health
-    check.
-    """
+    """Base class for declaring the keys of one mapping of a Compose file, such as a service or a health check."""
 
     shape: ClassVar[Obj[Any]] = Obj({})
 

@@ -23,8 +23,7 @@ class Build:
     context: str
     """Absolute directory, or the URL of a git repository or archive."""
     dockerfile: str = "Dockerfile"
-    """The Dockerfile's path, absolute or relative to the build context; "" when `dockerfile_inline` is set.
-    """
+    """The Dockerfile's path, absolute or relative to the build context; "" when `dockerfile_inline` is set."""
     dockerfile_inline: str = ""
     args: Mapping[str, str]
     target: str = ""

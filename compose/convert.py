@@ -494,9 +494,7 @@ class _Converter:
             )
 
     def _own_network(self, service: model.Service) -> str:
-        """Return `host` or `none` if the service uses that network mode, and "" if it joins the cluster's
-        networks.
-        """
+        """Return `host` or `none` if the service uses that network mode, and "" if it joins the cluster's networks."""
         if service.network_mode in OWN_NETWORKS:
             return service.network_mode
         external = [self._project.networks[key] for key in service.networks]

@@ -150,9 +150,7 @@ class _Layer:
     __slots__ = ("directory", "environment", "own")
 
     def __init__(self, directory: str, environment: Mapping[str, str], own: bool = False) -> None:
-        """Create the context. `own` is true for the project's own files, and false for included or extended
-        files.
-        """
+        """Create the context. `own` is true for the project's own files, and false for included or extended files."""
         self.directory = directory
         self.environment = environment
         self.own = own

@@ -60,9 +60,7 @@ def replace(_base: Node, over: Node) -> Node:
 
 
 def unique(key: Key) -> Merge:
-    """Return a merge rule that appends two lists, where a later entry replaces an earlier one with the same
-    key.
-    """
+    """Return a merge rule that appends two lists, where a later entry replaces an earlier one with the same key."""
 
     def merge(base: Node, over: Node) -> Node:
         return over.replaced(without_repeats([*sequence(base), *sequence(over)], key))

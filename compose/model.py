@@ -428,8 +428,7 @@ class Domain(Part, extensions=False):
     certificate = TEXT
     """The secret that holds your own certificate chain."""
     key = TEXT
-    """The secret that holds the certificate's private key. Default: the key is in the `certificate` secret.
-    """
+    """The secret that holds the certificate's private key. Default: the key is in the `certificate` secret."""
     https_redirect = given(BOOL, True)
     """Redirects HTTP requests to HTTPS."""
     max_body_size = Size()
@@ -506,9 +505,7 @@ class PyswarmVolume(Part, extensions=False):
     before = maybe(COMMAND)
     """A command that runs before each copy or backup, in a container that mounts the volume."""
     after = maybe(COMMAND)
-    """A command that runs after the snapshot for a copy or backup is taken, in the same container as
-    `before`.
-    """
+    """A command that runs after the snapshot for a copy or backup is taken, in the same container as `before`."""
     failover = SPAN
     """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
     backup = maybe(of(VolumeBackup))

@@ -206,8 +206,7 @@ class _Open:
         self.items: list[Node] = []
         self.keys: dict[str, Position] = {}
         self.key: str | None = None
-        """The mapping key whose value is parsed next. If `merging` is set, the key is YAML's merge key `<<`.
-        """
+        """The mapping key whose value is parsed next. If `merging` is set, the key is YAML's merge key `<<`."""
         self.merging = False
         self.merge_at: Position | None = None
         self.merges: list[Node] = []

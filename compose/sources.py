@@ -1,6 +1,4 @@
-"""Records the files and variables from which a project is loaded, so that they can be stored in the stack's
-history.
-"""
+"""Records the files and variables from which a project is loaded, so that they can be stored in the stack's history."""
 
 from __future__ import annotations
 
@@ -125,9 +123,7 @@ def _variables_of(
     declared: Mapping[str, model.FileObject],
     deployed: Iterable[SecretSpec | ConfigSpec],
 ) -> dict[str, str]:
-    """Map each environment variable that supplies the data of one of these secrets or configs to that
-    object's name.
-    """
+    """Map each environment variable that supplies the data of one of these secrets or configs to that object's name."""
     names = {spec.name for spec in deployed}
     found = {
         each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()

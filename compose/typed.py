@@ -14,9 +14,7 @@ P = TypeVar("P", bound=Part)
 
 
 class Typed(Mapping[str, P]):
-    """A mapping from names to the typed values of one section, such as `services`, each built on first
-    access.
-    """
+    """A mapping from names to the typed values of one section, such as `services`, each built on first access."""
 
     def __init__(self, node: Node | None, part: type[P], kind: str) -> None:
         """Create the mapping. `kind` is the section's top-level key in the Compose file, such as `services`."""

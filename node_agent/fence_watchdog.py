@@ -1,5 +1,4 @@
-"""A watchdog process that enforces fencing when the agent cannot: `python -m node_agent.fence_watchdog
-DIRECTORY`.
+"""A watchdog process that enforces fencing when the agent cannot: `python -m node_agent.fence_watchdog DIRECTORY`.
 
 The agent may be stopped, hung or crashing while its containers keep running. So the agent lists in
 `fenced.json` the containers that must stop when contact with the managers is lost, and starts this process.

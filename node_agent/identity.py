@@ -203,9 +203,7 @@ def with_trust(description: NodeDescription, config: NodeConfig) -> NodeDescript
 
 
 def _store_roots(config: NodeConfig, roots: bytes) -> str:
-    """Return the root CA certificates that this manager's etcd trusts, or "" if they are the same as the
-    node's.
-    """
+    """Return the root CA certificates that this manager's etcd trusts, or "" if they are the same as the node's."""
     if config.role != "manager":
         return ""
     try:

@@ -94,9 +94,7 @@ SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
-"""Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same
-lifetime.
-"""
+"""Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same lifetime."""
 LACK_PAUSE = 1.0
 """Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]

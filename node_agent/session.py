@@ -103,9 +103,7 @@ class Outbox:
         self._pending: dict[str, TaskStatus] = {}
         self._filled = asyncio.Event()
         self._pressing = asyncio.Event()
-        """Set when a pending status report may require action from the managers, so that it is not delayed
-        for long.
-        """
+        """Set when a pending status report may require action from the managers, so that it is not delayed for long."""
         self._empty = asyncio.Event()
         self._empty.set()
 
@@ -194,9 +192,7 @@ class Session:
         self._current: tuple[Stub, str] | None = None
         """The connection and the session id, while a session is open."""
         self._begun: float | None = None
-        """The monotonic time at which the most recently tried manager accepted this node, or None if it
-        refused.
-        """
+        """The monotonic time at which the most recently tried manager accepted this node, or None if it refused."""
         self._reconnect_reason = ""
         """The reason for a requested reconnect, or "". A requested session starts without backoff."""
         self._description_changed = asyncio.Event()
@@ -210,8 +206,7 @@ class Session:
         self._warned = asyncio.Event()
         """Set once a manager has acknowledged that this machine is shutting down."""
         self._left = False
-        """Whether the node has told the managers that it is shutting down, so that no new session may start.
-        """
+        """Whether the node has told the managers that it is shutting down, so that no new session may start."""
         self._period = 1.0
         self._random = random.Random()
 

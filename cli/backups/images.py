@@ -1,6 +1,4 @@
-"""Saves images from the nodes into a cluster backup, and loads them on the first node of the restored
-cluster.
-"""
+"""Saves images from the nodes into a cluster backup, and loads them on the first node of the restored cluster."""
 
 from __future__ import annotations
 

@@ -52,9 +52,7 @@ ELSEWHERE: Mapping[str, str] = {
     "rename": "a container is named after its service and slot",
     "wait": "create a service with `--mode replicated-job`: `pyswarm service create` waits until it completes",
 }
-"""Docker commands that pyswarm does not have because another command does the same job, each with that
-command.
-"""
+"""Docker commands that pyswarm does not have because another command does the same job, each with that command."""
 
 
 @click.group(

@@ -74,9 +74,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
 
 
 def _for_humans() -> bool:
-    """Return whether the --progress mode allows free-form text in addition to Docker Compose's own progress
-    lines.
-    """
+    """Return whether the --progress mode allows free-form text in addition to Docker Compose's own progress lines."""
     return settings().progress not in ("json", "quiet")
 
 

@@ -1,5 +1,4 @@
-"""Adapts a Compose project to run on one node by Docker Compose's rules, for `pyswarm compose`. It does no
-I/O.
+"""Adapts a Compose project to run on one node by Docker Compose's rules, for `pyswarm compose`. It does no I/O.
 
 `compose.convert` produces the specs of a stack. This module turns them into those of a single-machine
 project: all containers run on one node, ports are published only on that node, an exited container is

@@ -1,5 +1,4 @@
-"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off
-container.
+"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off container.
 
 A one-off container is implemented as a service with one task, whose process is the command. In the
 foreground, the node delays the process until this client has attached, so that no output or input is lost.

@@ -1,5 +1,4 @@
-"""Presents a project's tasks as Docker Compose's containers: one per replica, with a name and a lifecycle
-stage.
+"""Presents a project's tasks as Docker Compose's containers: one per replica, with a name and a lifecycle stage.
 
 A replica's container is its newest task; earlier tasks have been replaced. This module does no I/O.
 """

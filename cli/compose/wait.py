@@ -31,9 +31,7 @@ class NotStarted(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """The containers of some services, sorted into those that have started, are still starting, or have
-    failed.
-    """
+    """The containers of some services, sorted into those that have started, are still starting, or have failed."""
 
     done: tuple[Container, ...]
     waiting: tuple[str, ...]

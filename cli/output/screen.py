@@ -15,9 +15,7 @@ _GAP = 1
 _INDENT = "   "
 _IMAGE, _IMAGE_WIDTH = "IMAGE", 24
 _IMPLIED = ("DESIRED STATE",)
-"""Columns that are omitted when a row is spread over several lines, because the CURRENT STATE column implies
-them.
-"""
+"""Columns that are omitted when a row is spread over several lines, because the CURRENT STATE column implies them."""
 _NAMES = ("ID", "CONTAINER ID", "IMAGE ID", "NAME", "NAMES", "HOSTNAME", "NODE")
 _FULL_ID = re.compile(r"([0-9a-z]{12})[0-9a-z]{13}(?![0-9a-z])")
 _BAD = re.compile(r"\b(Down|Disconnected|Unreachable|Failed|Rejected|Orphaned)\b")

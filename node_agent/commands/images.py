@@ -257,9 +257,7 @@ class ImageCommands:
 
 
 def _within(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
-    """Return the build request with its context paths pointing into `root`, where the client's upload was
-    unpacked.
-    """
+    """Return the build request with its context paths pointing into `root`, where the client's upload was unpacked."""
     further = {
         name: str(root / place) if place.startswith(f"{PACKED}/") else place
         for name, place in asked.additional_contexts.items()

@@ -58,9 +58,7 @@ class Leftovers:
 
     def __init__(self) -> None:
         self._targets: dict[tuple[str, int], frozenset[str]] = {}
-        """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid
-        for it.
-        """
+        """Maps a UDP destination, as (address, port or 0 for any port), to the backends that are still valid for it."""
         self._ports: set[int] = set()
         """The host's UDP ports whose destination has changed."""
         self._gone: set[str] = set()

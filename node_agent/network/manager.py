@@ -116,9 +116,7 @@ class NetworkManager:
         self.wireguard_key = ""
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
         self._assigned: frozenset[str] = frozenset()
-        """The networks of the last `apply`. Other networks are kept only while a task is still attached to
-        them.
-        """
+        """The networks of the last `apply`. Other networks are kept only while a task is still attached to them."""
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments in progress in a thread. They continue even if their caller is cancelled."""
         self._adopted = False
@@ -465,9 +463,7 @@ class NetworkManager:
                 _log.warning("could not check the network configuration for drift: %s", exc)
 
     async def _follow_mtu(self) -> None:
-        """Adjust the MTU of the networks and running tasks whenever the MTU of the machine's interface
-        changes.
-        """
+        """Adjust the MTU of the networks and running tasks whenever the MTU of the machine's interface changes."""
         outdated = False
         while True:
             await self._links_changed.wait()
@@ -579,9 +575,7 @@ class NetworkManager:
         return record.places if record and record.places else tuple(each.network_id for each in task.networks)
 
     async def reconnect(self, task: Task) -> None:
-        """Connect a running task to the networks that it now lists, without touching its unchanged
-        interfaces.
-        """
+        """Connect a running task to the networks that it now lists, without touching its unchanged interfaces."""
         client = self._dns.client(task.id)
         if client is None:
             return

@@ -77,9 +77,7 @@ class Message(NamedTuple):
     what: str = ""
     """Describes the request in error messages, such as `add veth`."""
     tolerate: tuple[int, ...] = ()
-    """The errno values that are not treated as errors, because they mean that the desired state already
-    exists.
-    """
+    """The errno values that are not treated as errors, because they mean that the desired state already exists."""
 
 
 def attr(kind: int, payload: bytes) -> bytes:

@@ -28,8 +28,7 @@ _PROMPTS = f"""  chain prompts {{
     type filter hook output priority -300; policy accept;
     meta mark {MARK:#x} notrack
   }}"""
-"""The nftables chain that exempts the packets sent by `node_agent.network.resets` from connection tracking.
-"""
+"""The nftables chain that exempts the packets sent by `node_agent.network.resets` from connection tracking."""
 
 
 def fabric_base(node: Node) -> str:

@@ -186,9 +186,7 @@ class Relay:
 
 
 def _affordable(listener: socket.socket) -> socket.socket:
-    """Return the listening socket, or close it and raise OSError if the agent is running short of file
-    descriptors.
-    """
+    """Return the listening socket, or close it and raise OSError if the agent is running short of file descriptors."""
     if is_scarce(listener.fileno()):
         listener.close()
         raise OSError(

@@ -19,9 +19,7 @@ from pyswarm.concurrency import Background
 from pyswarm.host.limits import raise_file_limit
 
 IDLE = 60.0
-"""Seconds without a connection after which the helper process exits, and the agent accepts connections itself
-again.
-"""
+"""Seconds without a connection after which the helper process exits, and the agent accepts connections itself again."""
 SERVING = b"serving"
 """The message that the process sends once it is ready."""
 _NO_MORE = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)

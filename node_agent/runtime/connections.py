@@ -10,9 +10,7 @@ from pathlib import Path
 
 _LISTEN = "0A"
 _OVER = ("05", "06", "07")
-"""The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to
-it.
-"""
+"""The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to it."""
 _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
 

@@ -449,9 +449,7 @@ class Conmon:
     async def attach(
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
-        """Attach to the streams of the container's main process, and yield its output followed by an `exit`
-        event.
-        """
+        """Attach to the streams of the container's main process, and yield its output followed by an `exit` event."""
         container, stream = await self._attachable(task_id)
         document = json.loads(read_text(container.bundle / "config.json") or "{}")
         terminal = bool(document.get("process", {}).get("terminal"))

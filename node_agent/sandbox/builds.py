@@ -69,7 +69,7 @@ class SandboxedBuilds:
 
     async def _build(self, request: BuildInSandbox, exchange: Exchange) -> Identified:
         if not request.owner.isalnum():
-            raise Invalid(f"{request.owner!r} is not the id of a user")
+            raise Invalid(f"the build's owner {request.owner!r} is not a valid user id")
         await self._delete_old()
         directory = self._directory / request.owner
         async with self._locks[request.owner]:

@@ -22,8 +22,7 @@ FIRST_ID = 0x7000_0000
 /etc/subuid and systemd's containers.
 """
 IDS = 1 << 24
-"""The number of ids mapped into the sandbox. Images may contain files whose owners have ids far above 65535.
-"""
+"""The number of ids mapped into the sandbox. Images may contain files whose owners have ids far above 65535."""
 STORE, WORK = Path("/store"), Path("/work")
 _CODE = Path(__file__).resolve().parents[2]
 _SHOWN = (
@@ -31,8 +30,7 @@ _SHOWN = (
     *("/etc/ld.so.cache", "/etc/alternatives", "/etc/ssl/certs", "/etc/containers/policy.json"),
     *(sys.base_prefix, sys.prefix, str(_CODE / "node_agent"), str(_CODE / "pyswarm")),
 )
-"""The only host paths that the build can see, read-only: programs and trust settings such as CA certificates.
-"""
+"""The only host paths that the build can see, read-only: programs and trust settings such as CA certificates."""
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _CLONE_NEWNS, _CLONE_NEWUSER = 0x20000, 0x10000000
 

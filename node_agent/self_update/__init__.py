@@ -1,5 +1,4 @@
-"""Replaces the pyswarm that is installed on this machine with another version, and rolls that back if
-necessary.
+"""Replaces the pyswarm that is installed on this machine with another version, and rolls that back if necessary.
 
 The installer cannot depend on the installation that it replaces. So this package uses only the standard
 library, and `standalone` bundles it into one file that also runs on nodes of earlier versions.

@@ -57,9 +57,7 @@ class Job:
     """The node's state directory."""
     run: str
     packages: tuple[str, ...]
-    """The uploaded package files. This machine installs the ones that match its system (see
-    `packing.fitting`).
-    """
+    """The uploaded package files. This machine installs the ones that match its system (see `packing.fitting`)."""
     patience: float = PATIENCE
 
 

@@ -57,9 +57,7 @@ class Storage:
         configs: Mapping[str, Config],
         volumes: Mapping[str, Volume],
     ) -> tuple[Path, Sequence[BindMount]]:
-        """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in
-        order.
-        """
+        """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in order."""
         self._check_run()
         made = await self._mounts.make(task, image, lower, volumes)
         root = self._layers.mount(task, image.id, lower)
@@ -68,9 +66,7 @@ class Storage:
         return root, sorted(made, key=lambda mount: mount.target.count("/"))
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
-        """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting
-        anything.
-        """
+        """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting anything."""
         self._mounts.check_binds(task, image, lower)
 
     async def resolve_user(

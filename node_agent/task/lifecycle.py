@@ -33,9 +33,7 @@ class Step(Enum):
     PREPARE = "prepare"
     """Prepare the image, root file system, volumes and network. The task then is READY."""
     HOLD = "hold"
-    """Wait until the managers allow the task to start. Meanwhile create the container, if the task starts
-    soon.
-    """
+    """Wait until the managers allow the task to start. Meanwhile create the container, if the task starts soon."""
     START = "start"
     """Create and start the container. The task then is RUNNING, or STARTING until it is healthy."""
     WATCH = "watch"

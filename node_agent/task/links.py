@@ -1,6 +1,4 @@
-"""Pure functions for `docker run --link`: the host names and environment variables that point to a linked
-container.
-"""
+"""Pure functions for `docker run --link`: the host names and environment variables that point to a linked container."""
 
 from __future__ import annotations
 

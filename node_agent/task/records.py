@@ -33,9 +33,7 @@ class Remembered:
     image_ids: tuple[str, ...] = ()
     """The id of the task's image, followed by those of images mounted as volumes."""
     untouched: bool = False
-    """Whether the previous agent did nothing with this task, so that its status dates from before the last
-    boot.
-    """
+    """Whether the previous agent did nothing with this task, so that its status dates from before the last boot."""
 
 
 def _read(path: Path, cls: type[_T]) -> _T | None:

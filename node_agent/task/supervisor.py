@@ -151,9 +151,7 @@ class Supervisor:
             self._work.cancel()
 
     def report_preflight(self, result: PreflightResult) -> None:
-        """Add to this task's status the result of checking whether its replacement task could start (the
-        preflight).
-        """
+        """Add to this task's status the result of checking whether its replacement task could start (the preflight)."""
         if not terminal(self.status.state):
             self._set(self.status.state, preflight=result)
 

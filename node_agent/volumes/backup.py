@@ -44,9 +44,7 @@ cd "$1"
     find . -type f -print0 | sort -z --buffer-size=32M | xargs -0 -r b2sum -z
 } | b2sum --length=128
 """
-"""A script that prints a checksum of all names, types, owners, modes, link targets and file contents in a
-directory.
-"""
+"""A script that prints a checksum of all names, types, owners, modes, link targets and file contents in a directory."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

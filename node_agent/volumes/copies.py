@@ -33,8 +33,7 @@ class Writer:
     """The task's name, such as `shop_db.1`."""
     task_id: str = ""
     at: float = 0.0
-    """The time when the task mounted the volume or, once the task has stopped, when it released the volume.
-    """
+    """The time when the task mounted the volume or, once the task has stopped, when it released the volume."""
 
 
 class VolumeCopies:

@@ -43,16 +43,13 @@ TAR = "tar"
 MIRROR = "volume"
 CHUNK = 256 * 1024
 MOST_KNOWN = 8
-"""Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers.
-"""
+"""Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers."""
 SMALL_STAGE = 1 << 20
 """Bytes of temporary space that a snapshot may use even on a nearly full disk, where a replica on another
 node is needed most.
 """
 Still = Callable[[], AbstractAsyncContextManager[None]]
-"""A function that returns a context manager, which prevents all writes to the volume for the duration of the
-block.
-"""
+"""A function that returns a context manager, which prevents all writes to the volume for the duration of the block."""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""
@@ -139,8 +136,7 @@ class Pass:
     archive.
     """
     staged: Path | None = None
-    """A file with the last part of the transfer's stream, which was written while the containers were paused.
-    """
+    """A file with the last part of the transfer's stream, which was written while the containers were paused."""
     began: int | None = None
     """Files changed after this time (in nanoseconds) are sent again by the next pass. None if the source is frozen."""
 

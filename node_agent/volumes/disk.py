@@ -26,9 +26,7 @@ def reserve(directory: Path) -> int:
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:
-    """Raise Invalid unless `need` bytes can be written without using the free space that is reserved for
-    services.
-    """
+    """Raise Invalid unless `need` bytes can be written without using the free space that is reserved for services."""
     disk = os.statvfs(directory)
     free, reserved = disk.f_bavail * disk.f_frsize, reserve(directory)
     if need > free - reserved:

@@ -30,9 +30,7 @@ class DockerVolumes:
         self._root = root
         self._storage = storage
         self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
-        """One lock per Docker volume, so that an interrupted transfer has finished before the next one
-        begins.
-        """
+        """One lock per Docker volume, so that an interrupted transfer has finished before the next one begins."""
 
     async def copy_in(self, request: ask.ImportDockerVolume) -> ask.Nothing:
         """Copy a Docker volume, in full or incrementally, next to this node's volume of the given name.
@@ -60,9 +58,7 @@ class DockerVolumes:
         return {}
 
     async def is_same(self, request: ask.CompareDockerVolume) -> bool:
-        """Return whether the files of this node's volume have the same metadata as those of the Docker
-        volume.
-        """
+        """Return whether the files of this node's volume have the same metadata as those of the Docker volume."""
         theirs = await digest(await _directory(request.socket, request.docker_name))
         try:
             return theirs == await digest(self._storage.moves.data(request.name))
@@ -97,9 +93,7 @@ class DockerVolumes:
             return target.stat().st_ino
 
     async def swap(self, request: ask.SwapDockerVolume) -> ask.Nothing:
-        """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already
-        did.
-        """
+        """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already did."""
         async with self._turns[request.docker_name]:
             volume = await _directory(request.socket, request.docker_name)
             if volume.stat().st_ino != request.inode:

@@ -181,9 +181,7 @@ class Trash:
             self._directory.rmdir()  # succeeds only if it is empty
 
     def make_room(self, needed: int) -> None:
-        """Delete trash entries until `needed` more bytes can be written without leaving the disk short of
-        space.
-        """
+        """Delete trash entries until `needed` more bytes can be written without leaving the disk short of space."""
         for entry in eviction_order(self._unmeasured()):
             disk_size, free = self._disk_space(self._root)
             if free - needed >= disk_size * MIN_FREE_SHARE:

@@ -86,7 +86,10 @@ def test_a_task_gets_the_devices_that_it_requests(task: Task, names: list[str]) 
             asking(DeviceRequest(capabilities=("gpu",), count=3)),
             "3 devices of kind nvidia.com/gpu were requested, but this node has 2",
         ),
-        (asking(DeviceRequest(capabilities=("gpu",), device_ids=("7",))), "has no CDI device nvidia.com/gpu=7"),
+        (
+            asking(DeviceRequest(capabilities=("gpu",), device_ids=("7",))),
+            "has no CDI device nvidia.com/gpu=7",
+        ),
         (asking(named=("amd.com/gpu=0",)), "has no CDI device amd.com/gpu=0; available: nvidia.com/gpu=0, "),
     ],
 )

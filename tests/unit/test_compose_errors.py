@@ -103,7 +103,10 @@ def test_positions_are_kept_through_include_extends_and_override(tmp_path: Path)
         ("1: a", 'compose.yml:1:1: key 1 is not a string: write "1" in quotes'),
         ("? [a]\n: b", "compose.yml:1:3: a mapping's key must be a string, not a collection"),
         ("a: !foo b", 'compose.yml:1:4: unknown tag "!foo": only !reset and !override are known'),
-        ("a: !!binary YQ==", "compose.yml:1:4: YAML binary values (!!binary) are not supported: write the value as text"),
+        (
+            "a: !!binary YQ==",
+            "compose.yml:1:4: YAML binary values (!!binary) are not supported: write the value as text",
+        ),
         ("a: !!int x", 'compose.yml:1:4: "x" is not a value of type !!int'),
         ("a: {<<: 5}", "compose.yml:1:9: the YAML merge key << takes a mapping or a list of mappings"),
         (b"a: \xff\xfea", "compose.yml:1:4: not valid UTF-8: byte 0xff; save the file as UTF-8"),

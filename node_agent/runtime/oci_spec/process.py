@@ -50,8 +50,7 @@ def _groups(gid: int, groups: tuple[int, ...]) -> tuple[int, ...]:
 
 
 def capability_sets(caps: Sequence[str]) -> Json:
-    """Return the capability sets that Docker gives a container, with none inheritable or ambient
-    (CVE-2022-24769).
+    """Return the capability sets that Docker gives a container, with none inheritable or ambient (CVE-2022-24769).
 
     The sets are the same for every user. For a user other than root, execve(2) drops all capabilities except
     the program's file capabilities, and under no-new-privileges those are granted only if they were in the

@@ -70,9 +70,7 @@ def _seccomp_choice(value: str, where: str) -> str | None:
 
 
 DOCKERS_PROFILE = "docker-default"
-"""The name of Docker's default AppArmor profile. It selects pyswarm's default profile, which has a different
-name.
-"""
+"""The name of Docker's default AppArmor profile. It selects pyswarm's default profile, which has a different name."""
 
 
 def _apparmor_choice(context: Context, value: str, where: str) -> str:
