@@ -304,6 +304,8 @@ class UpdateStatus(Message):
     """Why a start-first update stops old tasks first; `message` ends with its text."""
     rollback_reason: Reason | None = None
     """Why the rollback began. It is kept after the rollback has completed."""
+    canary_untested: Reason | None = None
+    """Why the canary phase ended without having tested the new version. It is kept after the update has completed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1000,6 +1002,8 @@ class Certificate(Message):
     """Why the last attempt failed."""
     unused: bool = False
     """Whether no route needs it now. It is then neither served nor renewed."""
+    interrupted: CertificateOrder | None = None
+    """An order that is still open at the CA although its attempt failed. The next attempt continues it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1190,6 +1194,9 @@ class ProxyTarget(Message):
     """Its port for routes that name none."""
     weight: int = 100
     """Its share of the service's requests relative to the other targets, from 0 to 256."""
+    route_ports: tuple[int, ...] = ()
+    """Replaces the `port` of each of the service's routes, in their order. It is set for the old tasks of an update
+    that changes a port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

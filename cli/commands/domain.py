@@ -16,6 +16,7 @@ from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
 from pyswarm.objects import Secret
 from pyswarm.status import domains as described
+from pyswarm.validation.domains import canonical_host
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -88,7 +89,7 @@ async def renew(client: Client, host: str, detach: bool) -> None:
 
     Certificates renew themselves. Use this to skip the wait after you have fixed the cause of a failed attempt. Let's
     Encrypt issues at most five certificates a week for one name."""
-    host = host.lower()
+    host = canonical_host(host)
     await client.renew_certificate(host)
     if detach:
         return

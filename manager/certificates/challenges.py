@@ -14,7 +14,7 @@ from typing import Literal
 
 from manager.certificates.schedule import AttemptFailed
 from manager.controller import Controller
-from manager.dispatcher.members import serves_ingress
+from manager.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.concurrency import within
 from pyswarm.objects import ProxyReport, Reason
@@ -67,7 +67,7 @@ async def until_served(
         return node_id in reports and set(tokens) <= set(reports[node_id].challenges)
 
     def settled(view: View) -> bool:
-        nodes = [node.id for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
+        nodes = [node.id for node in proxy_nodes(view)]
         return bool(nodes) and all(serves(id) or (id in reports and _no_http(reports[id])) for id in nodes)
 
     async def poll() -> None:

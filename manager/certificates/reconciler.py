@@ -70,6 +70,7 @@ def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Cert
         unused=False,
         renew_at=0.0 if source.kind == "secret" else record.renew_at,
         order=None,
+        interrupted=None,
         failures=0,
         retry_at=0.0,
         reason=None,
@@ -105,5 +106,6 @@ def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> 
                 plan.wake_at(_KEY, min(recent, default=now) + PACE_PERIOD)
                 continue
             running += 1
-        opened[record.id] = replace(record, order=CertificateOrder(started_at=now))
+        order = replace(record.interrupted or CertificateOrder(), started_at=now, challenges=())
+        opened[record.id] = replace(record, order=order, interrupted=None)
     return opened

@@ -70,6 +70,7 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
         renew_at=renew_at,
         ask_at=now + ASK_EVERY if certificate.source.kind == "acme" else 0.0,
         order=None,
+        interrupted=None,
         failures=0,
         retry_at=0.0,
         reason=None,
@@ -77,10 +78,11 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
 
 
 def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Certificate:
-    """Return the record after a failed attempt. The current certificate, if any, stays in use."""
+    """Return the record after a failed attempt. The current certificate, if any, stays in use. Unless the CA refused
+    the order, the next attempt continues it: the CA may have issued the certificate already, and limits repeats."""
     reason = started(failure.reason, certificate.reason, now)
     assert reason is not None
-    failures = certificate.failures
+    failures, interrupted = certificate.failures, None
     if reason.code in _COUNTED:
         wait = BACKOFF[min(failures, len(BACKOFF) - 1)]
         failures += 1
@@ -88,8 +90,11 @@ def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Cert
             wait = min(wait, max((certificate.not_after - now) / 4, CLOSEST_RETRIES))
     else:  # waiting for as long as it has been failing doubles the wait each time
         wait = min(max(now - reason.since, QUICK_RETRY[0]), QUICK_RETRY[1])
+        interrupted = certificate.order
     retry_at = now + max(wait, failure.wait)
-    return replace(certificate, order=None, failures=failures, retry_at=retry_at, reason=reason)
+    return replace(
+        certificate, order=None, interrupted=interrupted, failures=failures, retry_at=retry_at, reason=reason
+    )
 
 
 def advised(certificate: Certificate, renew_at: float | None, now: float) -> Certificate:

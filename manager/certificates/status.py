@@ -7,22 +7,20 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.certificates import schedule, sources
-from manager.dispatcher.members import serves_ingress
+from manager.dispatcher.members import healthy
+from manager.proxy_nodes import proxy_nodes, supports_domains
 from manager.state import View
 from pyswarm.api import Domain, DomainState
-from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service, Task, TaskState
+from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import STACK_LABEL, Route
 from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
-from pyswarm.status.tasks import running
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 EXPIRY_WARNING = 21 * schedule.DAY
 """A certificate is expiring with this many seconds left, or with a seventh of its life if that is less. Renewal starts
 earlier, so this means that it is failing, or that the certificate is the user's own."""
-_WITHOUT_PROXY = ("0.1.", "0.2.")
-"""The releases whose agents run no proxy."""
 _SEVERITY: tuple[DomainState, ...] = ("failed", "pending", "warning", "idle")
 _Finding = tuple[DomainState, Reason]
 
@@ -40,23 +38,40 @@ def domains(
     return tuple(sorted(found, key=lambda each: (each.host, each.path)))
 
 
+def _affects(problem: Reason, route: Route) -> bool:
+    """Return whether a proxy's problem concerns the route."""
+    match problem.code:
+        case Code.PROXY_PASSWORDS_INVALID:
+            return problem.argument("secret") == route.basic_auth
+        case Code.PROXY_CERTIFICATE_INVALID:
+            return route.tls != "off" and problem.argument("host") == route.host
+        case Code.PROXY_PORT_HELD:
+            return route.tls != "off" or problem.argument("port") == str(HTTP_PORT)
+        case _:
+            return True
+
+
+def _blocks(problem: Reason, route: Route) -> bool:
+    """Return whether the problem keeps a proxy from serving a route that it has."""
+    if problem.code == Code.PROXY_PORT_HELD:
+        return problem.argument("port") == str(HTTP_PORT if route.tls == "off" else HTTPS_PORT)
+    return problem.code == Code.PROXY_PASSWORDS_INVALID and _affects(problem, route)
+
+
 @dataclass(frozen=True, slots=True)
 class _Proxy:
-    """What one node's proxy serves."""
+    """The report of one node's proxy, indexed for look-ups."""
 
-    routes: Collection[tuple[str, str]]
+    routes: Collection[tuple[str, str, str]]
+    """The service id, host and path of each route."""
     certificates: Collection[str]
     problems: Sequence[Reason]
 
-    def serves(self, route: Route, certified: bool) -> bool:
-        port = str(HTTP_PORT if route.tls == "off" else HTTPS_PORT)
-        held = any(
-            each.code == Code.PROXY_PORT_HELD and each.argument("port") == port for each in self.problems
-        )
+    def serves(self, service: Service, route: Route, has_certificate: bool) -> bool:
         return (
-            not held
-            and (route.host, route.path) in self.routes
-            and (not certified or route.host in self.certificates)
+            (service.id, route.host, route.path) in self.routes
+            and (not has_certificate or route.host in self.certificates)
+            and not any(_blocks(problem, route) for problem in self.problems)
         )
 
 
@@ -64,45 +79,62 @@ class _Proxies:
     """The reports of the nodes that should serve domains, indexed once for all routes."""
 
     def __init__(self, view: View, reports: Mapping[str, ProxyReport]) -> None:
-        nodes = [node for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
+        self._view = view
         self.traffic: dict[tuple[str, str], list[RouteTraffic]] = defaultdict(list)
+        """Each node's counters, by host and path."""
         self._proxies: list[_Proxy] = []
-        troubled: dict[Reason, list[str]] = defaultdict(list)
-        for node in nodes:
-            if node.description.engine_version.startswith(_WITHOUT_PROXY):
-                continue
-            report = reports.get(node.id, ProxyReport())
+        self._nodes_by_problem: dict[Reason, list[str]] = defaultdict(list)
+        for node in proxy_nodes(view):
+            name, report = view.hostname(node.id), reports.get(node.id, ProxyReport())
             for each in report.routes:
-                self.traffic[each.host, each.path].append(replace(each, node=view.hostname(node.id)))
+                self.traffic[each.host, each.path].append(replace(each, node=name))
             for problem in report.problems:
-                troubled[replace(problem, since=0.0)].append(view.hostname(node.id))
-            routes = {(each.host, each.path) for each in report.routes}
+                self._nodes_by_problem[replace(problem, since=0.0)].append(name)
+            routes = {(each.service_id, each.host, each.path) for each in report.routes}
             self._proxies.append(_Proxy(routes, set(report.certificates), report.problems))
-        self._problems = [
-            reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
-            for problem, names in troubled.items()
-        ]
+        for node in view.nodes():
+            if view.is_ready(node.id) and not supports_domains(node):
+                outdated = reason(Code.PROXY_NEEDS_UPGRADE, version=node.description.engine_version)
+                self._nodes_by_problem[outdated].append(view.hostname(node.id))
 
-    def findings(self, route: Route, certified: bool) -> Iterator[_Finding]:
-        lacking = [each for each in self._proxies if not each.serves(route, certified)]
-        coming = not self._proxies or not all(each.problems for each in lacking)
-        for problem in self._problems:
-            yield "warning" if coming or len(lacking) < len(self._proxies) else "failed", problem
-        if coming:
+    def findings(self, service: Service, route: Route, has_certificate: bool) -> Iterator[_Finding]:
+        if other := self._other_owner(service, route):
+            yield "failed", reason(Code.ADDRESS_TAKEN, service=other.spec.name)
+            return
+        lacking = [each for each in self._proxies if not each.serves(service, route, has_certificate)]
+        stuck = [each for each in lacking if any(_affects(problem, route) for problem in each.problems)]
+        state = "failed" if stuck and len(stuck) == len(self._proxies) else "warning"
+        for problem, names in self._nodes_by_problem.items():
+            if _affects(problem, route):
+                yield state, reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
+        if not self._proxies or len(stuck) < len(lacking):
             yield "pending", reason(Code.PROXY_PENDING)
+
+    def _other_owner(self, service: Service, route: Route) -> Service | None:
+        """Return another service that gets the route's requests and will keep them. That happens when an automatic
+        rollback restores an address which the other service has taken in the meantime."""
+        for each in self.traffic.get((route.host, route.path), ()):
+            other = self._view.get(Service, each.service_id) if each.service_id != service.id else None
+            if (
+                other
+                and not other.pending_delete
+                and route.address in (r.address for r in other.spec.domains)
+            ):
+                return other
+        return None
 
 
 def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: float) -> Domain:
     record = view.get(Certificate, route.host) if route.tls != "off" else None
-    tasks = sum(_healthy(view, task) for task in view.tasks_of_service(service.id))
+    tasks = sum(healthy(task) and view.is_ready(task.node_id) for task in view.tasks_of_service(service.id))
     findings = [
         *(_of_certificate(record, now) if record is not None else ()),
-        *proxies.findings(route, record is not None and bool(record.chain)),
+        *proxies.findings(service, route, record is not None and bool(record.chain)),
     ]
     if not tasks and not route.redirect:
         findings.append(("idle", reason(Code.NO_HEALTHY_TASK, service=service.spec.name)))
     findings.sort(key=lambda each: _SEVERITY.index(each[0]))
-    traffic = proxies.traffic.get((route.host, route.path), ())
+    traffic = [t for t in proxies.traffic.get((route.host, route.path), ()) if t.service_id == service.id]
     domain = Domain(
         host=route.host,
         path=route.path,
@@ -128,11 +160,6 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         renew_at=schedule.due_at(record) or 0.0,
         attempt_failed=record.reason is not None,
     )
-
-
-def _healthy(view: View, task: Task) -> bool:
-    wanted = task.desired_state == TaskState.RUNNING
-    return wanted and running(task) and task.status.health in ("", "healthy") and view.is_ready(task.node_id)
 
 
 def _mean_latency(traffic: Sequence[RouteTraffic]) -> float:

@@ -173,11 +173,12 @@ class CertificateWorker:
     async def _ask_for_renewal_time(self, record: Certificate) -> None:
         suggested = None
         if record.issued_by == record.source:
-            async with self._advice, self._client(record, await self.controller.read(_settings)) as client:
-                try:
+            settings = await self.controller.read(_settings)
+            try:
+                async with self._advice, self._client(record, settings) as client:
                     suggested = await asyncio.to_thread(client.renewal_time, record.chain)
-                except Exception as error:  # the information is optional
-                    log.info("no renewal information for %s: %s", record.id, error)
+            except Exception as error:  # the information is optional
+                log.info("no renewal information for %s: %s", record.id, error)
         await self.update(record, lambda stored, now: schedule.advised(stored, suggested, now))
 
     @asynccontextmanager

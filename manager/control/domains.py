@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from manager.proxy_nodes import supports_domains
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
@@ -12,11 +13,14 @@ from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
 
 
 def check_domains(view: View, service: Service) -> None:
-    """Raise Conflict if another service has one of this service's addresses, or if the proxy's ports would also be
-    published. Call it after all of a request's changes are staged, so that a domain can move between services."""
+    """Raise Conflict if another service has one of this service's addresses, if port 80 or 443 would be both published
+    and needed by the proxies, or if a manager is too old for domains. Call it after all of a request's changes are
+    staged, so that a domain can move between services."""
     spec = service.spec
     if not spec.domains and not _proxy_port(spec):
         return
+    if spec.domains and not (service.previous_spec and service.previous_spec.domains):
+        _check_managers(view, spec)
     addresses = {route.address for route in spec.domains}
     for other in _services(view):
         taken = (route.address for route in other.spec.domains if route.address in addresses)
@@ -32,6 +36,16 @@ def check_domains(view: View, service: Service) -> None:
                     f"domain {routed.domains[0].host} of service {routed.name}: publish another port, or give "
                     f"{published.name} a domain instead"
                 )
+
+
+def _check_managers(view: View, spec: ServiceSpec) -> None:
+    for node in view.nodes():
+        if node.role == "manager" and not supports_domains(node):
+            raise Conflict(
+                f"service {spec.name}: manager {view.hostname(node.id)} runs pyswarm "
+                f"{node.description.engine_version}, and no domain would be served while it is the leader: "
+                "run `pyswarm upgrade` first"
+            )
 
 
 def services_at(view: View, host: str) -> Iterator[Service]:

@@ -13,6 +13,7 @@ from typing import TypeVar
 from manager.dispatcher.members import ingress_network, serves_ingress
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.dispatcher.task_dependencies import Needs, is_dispatched, needs_of, preflight_successors
+from manager.proxy_nodes import runs_proxy
 from manager.state import Changed, View
 from pyswarm.objects import (
     Assignments,
@@ -64,8 +65,9 @@ def assignments_for(view: View, node_id: str) -> Assignments:
 def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     tasks = _tasks_of(view, node_id)
     needs = needs_of(view, tasks.values())
-    ingress = tables.ingress.number if serves_ingress(view, view.get(Node, node_id)) else None
-    proxy = ingress is not None and bool(tables.proxy)
+    node = view.node(node_id)
+    ingress = tables.ingress.number if serves_ingress(view, node) else None
+    proxy = bool(tables.proxy) and runs_proxy(view, node)
     if proxy or (ingress is not None and tables.ingress):
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from manager.certificates.served import proxy_certificates, proxy_challenges
 from manager.dispatcher.members import ingress_network, ingress_target
 from manager.state import Changed, View
 from pyswarm.objects import (
+    Certificate,
     ProxyCertificate,
     ProxyChallenge,
     ProxyService,
@@ -19,7 +20,9 @@ from pyswarm.objects import (
     Service,
     Task,
 )
+from pyswarm.specs import ServiceSpec
 from pyswarm.status import canary
+from pyswarm.status.up_to_date import up_to_date
 from pyswarm.validation.domains import HTTP_PORT
 
 T = TypeVar("T")
@@ -27,8 +30,9 @@ T = TypeVar("T")
 
 def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:
     """Return the service's routes and healthy tasks. `network_id` is the ingress network's."""
+    previous = _previous_ports(service)
     targets = (
-        ProxyTarget(task_id=task.id, address=target.address, port=default_port(service, task))
+        _target(service, task, target.address, previous)
         for task in view.tasks_of_service(service.id)
         if (target := ingress_target(view, task, network_id)) is not None
     )
@@ -56,10 +60,35 @@ def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> t
     return tuple(replace(target, weight=of_new if target.task_id in new else of_old) for target in targets)
 
 
-def default_port(service: Service, task: Task) -> int:
-    """Return the task's port for routes that name none."""
-    published = (port.target_port for port in service.spec.endpoint.ports if port.protocol == "tcp")
-    return next(published, 0) or next(iter(task.status.image_ports), HTTP_PORT)
+class _Ports(NamedTuple):
+    """The container ports that one version of a service names; 0 where it names none."""
+
+    published: int
+    of_routes: tuple[int, ...]
+
+
+def _published_port(spec: ServiceSpec) -> int:
+    """Return the container port of the first published TCP port, or 0."""
+    return next((port.target_port for port in spec.endpoint.ports if port.protocol == "tcp"), 0)
+
+
+def _previous_ports(service: Service) -> _Ports | None:
+    """Return the ports that the previous spec named for the current routes, or None if they are unchanged."""
+    spec, previous = service.spec, service.previous_spec
+    if previous is None or not previous.domains:
+        return None
+    by_address = {route.address: route.port for route in previous.domains}
+    old = _Ports(_published_port(previous), tuple(by_address.get(r.address, r.port) for r in spec.domains))
+    return None if old == (_published_port(spec), tuple(route.port for route in spec.domains)) else old
+
+
+def _target(service: Service, task: Task, address: str, previous: _Ports | None) -> ProxyTarget:
+    """Return the task as a target. A task that an update has yet to replace still listens on the `previous` ports."""
+    ports = _Ports(_published_port(service.spec), ())
+    if previous is not None and not up_to_date(service, task):
+        ports = previous
+    default = ports.published or next(iter(task.status.image_ports), HTTP_PORT)
+    return ProxyTarget(task_id=task.id, address=address, port=default, route_ports=ports.of_routes)
 
 
 def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
@@ -95,12 +124,10 @@ class ProxyTracker:
     def note(self, change: Changed) -> None:
         if isinstance(change.obj, Task):
             self.note_task(change.obj)
-            return
-        if any(service is not None and service.spec.domains for service in change.of(Service)):
+        elif isinstance(change.obj, Certificate):
+            self._stale_tls = True
+        elif any(service is not None and service.spec.domains for service in change.of(Service)):
             self._stale.add(change.obj.id)
-        elif isinstance(change.obj, Service):
-            return
-        self._stale_tls = True
 
     def note_task(self, task: Task) -> None:
         if task.service_id in self._services:

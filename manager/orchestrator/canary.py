@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from manager.orchestrator.update import rolled_back
+from manager.proxy_nodes import proxy_nodes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import ProxyReport, Reason, Service, Task
 from pyswarm.status import canary
@@ -18,7 +19,6 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error
 from pyswarm.status.tasks import SELF_ENDED, ended_at, running_since
 from pyswarm.status.up_to_date import up_to_date
-from pyswarm.validation.constraints import node_matches
 
 LOOK = 2.0
 """Seconds between looks at the counters, which is how often agents report them."""
@@ -29,11 +29,12 @@ LEAST_ERRORS = 5
 _SIGMAS = 3.0
 
 
-def promoted(service: Service, now: float) -> Service:
-    """Return the service with its canary phase ended, so that its update continues."""
+def promoted(service: Service, now: float, untested: Reason | None = None) -> Service:
+    """Return the service with its canary phase ended, so that its update continues. `untested` tells the user why the
+    phase proved nothing."""
     status = service.update_status
     if status is not None and status.state == "updating":
-        status = replace(status, progressed_at=now)
+        status = replace(status, progressed_at=now, canary_untested=untested)
     return replace(service, in_canary=False, update_status=status)
 
 
@@ -78,7 +79,8 @@ class CanaryJudge:
             return rolled_back(service, crash, now)
         new, old = canary.versions(service, tasks)
         if not old:
-            return promoted(service, now)  # there is nothing left to split the requests with
+            withdrawn = service.previous_spec is not None and service.previous_spec.task == service.spec.task
+            return promoted(service, now, None if withdrawn else reason(Code.CANARY_NO_OLD_TASKS))
         if not new:
             return None
         requests, errors = self._counts({task.id for task in new})
@@ -88,7 +90,9 @@ class CanaryJudge:
         if clearly_above(errors, requests, limit) or (over and errors > requests * limit):
             cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
             return rolled_back(service, cause, now)
-        return promoted(service, now) if over else None
+        if not over:
+            return None
+        return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 
     def _counts(self, task_ids: Collection[str]) -> tuple[int, int]:
         found = [
@@ -97,9 +101,7 @@ class CanaryJudge:
         return sum(each.requests for each in found), sum(each.errors for each in found)
 
     def _all_reported(self, view: View) -> bool:
-        selector = view.settings.ingress_node_selector
-        nodes = (node for node in view.nodes() if view.is_ready(node.id) and node_matches(selector, node))
-        return all(node.id in self.reports for node in nodes)
+        return all(node.id in self.reports for node in proxy_nodes(view))
 
 
 def _crash(service: Service, tasks: Sequence[Task]) -> Reason | None:

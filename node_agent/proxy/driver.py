@@ -36,9 +36,9 @@ class Driver:
         self._held: dict[int, Reason] = {}
         """The ports that other programs have."""
         self._failure: Reason | None = None
-        self._unusable: list[str] = []
+        self._unusable: list[Reason] = []
         """The problems with certificates and password files."""
-        self._sites: dict[str, tuple[ProxyService, list[Site], list[str]]] = {}
+        self._sites: dict[str, tuple[ProxyService, list[Site], list[Reason]]] = {}
         self._certificates: dict[ProxyCertificate, tuple[str, Certificate] | None] = {}
         self._traffic = Traffic()
         self._totals = ""
@@ -58,7 +58,7 @@ class Driver:
         try:
             if not sites:
                 self.stop()
-            elif self._ports_changed() or not self._change(wanted, sites):
+            elif self._lacks_free_port() or not self._change(wanted, sites):
                 self._reload(replace(wanted, backends=layout.new_backends(sites)))
         except MissingProgram:
             self._failure = reason(Code.PROXY_NOT_INSTALLED)
@@ -87,19 +87,17 @@ class Driver:
         known = self._certificates
         self._certificates = {each: known[each] if each in known else _checked(each) for each in certificates}
         self._unusable += [
-            f"the certificate for {', '.join(each.names)} is invalid, too weak, or does not match its key"
+            reason(Code.PROXY_CERTIFICATE_INVALID, host=each.id)
             for each, file in self._certificates.items()
             if file is None
         ]
         return dict(filter(None, self._certificates.values()))
 
-    def _ports_changed(self) -> bool:
-        """Check which ports other programs have, unless HAProxy is known to have both."""
-        if self._layout is not None and not self._held and self._haproxy.pid:
-            return False
-        before = self._held
-        self._held = {port: before.get(port) or _held(port) for port in sorted(self._haproxy.held_ports())}
-        return self._held.keys() != before.keys()
+    def _lacks_free_port(self) -> bool:
+        """Find out which ports other programs have, and return whether HAProxy lacks one that is free."""
+        held = self._haproxy.held_ports()
+        self._held = {port: self._held.get(port) or _held(port) for port in sorted(held)}
+        return bool({self._haproxy.http_port, self._haproxy.https_port} - self._haproxy.ports() - held)
 
     def _change(self, wanted: Layout, sites: Sequence[Site]) -> bool:
         """Change the running process. Returns False if it has to be reloaded instead."""
@@ -150,11 +148,12 @@ class Driver:
     def report(self) -> ProxyReport:
         served = self._layout or Layout()
         certificates = tuple(each.id for each in served.certificates.values())
-        unusable = (reason(Code.PROXY_FAILED, detail=text) for text in self._unusable)
         return ProxyReport(
             challenges=() if self._haproxy.http_port in self._held else tuple(served.challenges),
             certificates=() if self._haproxy.https_port in self._held else certificates,
-            problems=tuple(filter(None, (self._failure, *self._held.values(), *unusable))),
+            problems=tuple(
+                filter(None, (self._failure, *self._held.values(), *dict.fromkeys(self._unusable)))
+            ),
             routes=self._traffic.routes,
             tasks=self._traffic.tasks,
         )

@@ -12,8 +12,10 @@ from dataclasses import dataclass, field, replace
 from node_agent.proxy import rules
 from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
-from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget
+from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget, Reason
 from pyswarm.specs import Route
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import basic_auth_users, route_id
 
 SPARE_BACKENDS = 16
@@ -103,33 +105,42 @@ def _cookies(backend: Backend) -> Iterator[tuple[str, str]]:
 # ------------------------------------------------------------------------------------ from the managers' table
 
 
-def task_endpoint(route: Route, target: ProxyTarget) -> Endpoint:
-    return target.address, route.port or target.port
+def _endpoint(service: ProxyService, position: int, target: ProxyTarget) -> Endpoint:
+    """Return where the target listens for the service's route at `position`."""
+    port = target.route_ports[position] if target.route_ports else service.routes[position].port
+    return target.address, port or target.port
 
 
 def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
     """Return the addresses and ports of all tasks that the proxy must reach."""
-    return {task_endpoint(r, target) for each in services for r in each.routes for target in each.targets}
+    return {
+        _endpoint(service, position, target)
+        for service in services
+        for target in service.targets
+        for position in range(len(service.routes))
+    }
 
 
-def sites_of(service: ProxyService, reach: Mapping[Endpoint, Endpoint]) -> tuple[list[Site], list[str]]:
-    """Return a service's sites, and the problems with its password files. A route with such a problem admits nobody.
-    `reach` maps each of `task_endpoints` to where the proxy connects."""
+def sites_of(service: ProxyService, reach: Mapping[Endpoint, Endpoint]) -> tuple[list[Site], list[Reason]]:
+    """Return a service's sites, and the problems with its password files. A route with such a problem refuses all
+    requests. `reach` maps each of `task_endpoints` to the address and port that the proxy connects to."""
     users: dict[str, Mapping[str, str]] = {}
-    problems: list[str] = []
+    problems: list[Reason] = []
     for secret in service.secrets:
         try:
             users[secret.spec.name] = basic_auth_users(secret.spec.data)
         except Invalid as error:
-            problems.append(f"secret {secret.spec.name} of service {service.name}: {error}")
+            problems.append(reason(Code.PROXY_PASSWORDS_INVALID, secret=secret.spec.name, detail=error))
     sites = [
         Site(
             service.service_id,
             route,
             rules.options(route, users.get(route.basic_auth, {})),
-            tuple(Server(t.task_id, reach[task_endpoint(route, t)], t.weight) for t in service.targets),
+            tuple(
+                Server(t.task_id, reach[_endpoint(service, position, t)], t.weight) for t in service.targets
+            ),
         )
-        for route in service.routes
+        for position, route in enumerate(service.routes)
     ]
     return sites, problems
 

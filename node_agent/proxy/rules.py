@@ -60,6 +60,7 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
     if route.allow:
         yield "http-request deny if !allowed"
     if route.redirect:
+        yield from _strip_prefix(route)
         yield f"http-request redirect code 308 location {_literal(route.redirect)}%[pathq]"
     elif route.tls != "off" and route.https_redirect:
         # A CA explains a 404 for an unknown token better than a redirect to a host that has no certificate yet.
@@ -75,11 +76,15 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         yield f"{unsized} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
 
 
-def _request(route: Route) -> Iterator[str]:
+def _strip_prefix(route: Route) -> Iterator[str]:
     if route.strip_prefix and route.path != "/":
         segments = "/+[^/]+" * route.path.count("/")
         yield f"http-request replace-path '^{segments}/?(.*)' '/\\1'"
         yield f"http-request set-header X-Forwarded-Prefix {_literal(route.path)}"
+
+
+def _request(route: Route) -> Iterator[str]:
+    yield from _strip_prefix(route)
     yield from _headers("http-request", route.request_headers)
     if route.protocol == "h2c":
         yield "default-server proto h2"

@@ -102,6 +102,8 @@ class Code(StrEnum):
     VOLUME_EXCLUSIVE = auto()
     CANARY = auto()
     CANARY_FAILED = auto()
+    CANARY_NO_REQUESTS = auto()
+    CANARY_NO_OLD_TASKS = auto()
 
     # Volumes.
     COPIES_MISSING = auto()
@@ -120,10 +122,14 @@ class Code(StrEnum):
     PROXY_NOT_INSTALLED = auto()
     PROXY_PORT_HELD = auto()
     PROXY_FAILED = auto()
+    PROXY_NEEDS_UPGRADE = auto()
+    PROXY_PASSWORDS_INVALID = auto()
+    PROXY_CERTIFICATE_INVALID = auto()
 
     # Why a domain is not ready.
     PROXY_PENDING = auto()
     PROXY_PROBLEM = auto()
+    ADDRESS_TAKEN = auto()
     NO_HEALTHY_TASK = auto()
     CERTIFICATE_PENDING = auto()
     CERTIFICATE_EXPIRING = auto()

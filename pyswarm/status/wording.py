@@ -149,6 +149,8 @@ TEXT: dict[str, Template] = {
     Code.TASK_FAILED: _with("failure or early termination of task {task}", "cause", ": {cause}"),  # Docker
     Code.CANARY: "canary: the new version gets {share} of the requests for {seconds} s",
     Code.CANARY_FAILED: "the canary failing {errors} of {requests} requests, more than {limit}",
+    Code.CANARY_NO_REQUESTS: "the canary got no requests, so the update continued without testing the new version",
+    Code.CANARY_NO_OLD_TASKS: "the canary ended early, because no task of the previous version was left running",
     Code.TASK_STUCK: _with("task {task} is {state}", "cause", " ({cause})"),
     Code.NO_PROGRESS: "no progress for {seconds} s: {cause}",  # 0.2.0
     Code.NO_CAPACITY: "waiting for a place: {cause}",  # 0.2.0
@@ -169,6 +171,7 @@ TEXT: dict[str, Template] = {
     # Domains and their certificates.
     Code.PROXY_PENDING: "waiting for the nodes' proxies",
     Code.PROXY_PROBLEM: "on {nodes}, {cause}",
+    Code.ADDRESS_TAKEN: "its requests go to service {service}, which has the same host and path",
     Code.NO_HEALTHY_TASK: "{service} has no healthy task",
     Code.CERTIFICATE_PENDING: "waiting for its certificate",
     Code.CERTIFICATE_EXPIRING: _with(
@@ -195,6 +198,10 @@ TEXT: dict[str, Template] = {
     Code.PROXY_NOT_INSTALLED: "HAProxy is not installed",
     Code.PROXY_PORT_HELD: _with("port {port} is held", "holder", " by {holder}"),
     Code.PROXY_FAILED: "the proxy failed: {detail}",
+    Code.PROXY_NEEDS_UPGRADE: "pyswarm {version} does not support domains",
+    Code.PROXY_PASSWORDS_INVALID: "all requests are refused, because the basic_auth secret {secret} is invalid: {detail}",
+    Code.PROXY_CERTIFICATE_INVALID: "OpenSSL rejects the certificate of {host}: it is damaged or too weak, or does not "
+    "match its key",
     Code.JOINING: "joining",
     Code.HEARTBEAT_FAILURE: "heartbeat failure",  # Docker
     Code.SHUTTING_DOWN: "its machine is shutting down",
@@ -308,6 +315,8 @@ ADVICE: Mapping[str, Template] = {
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
     Code.PROXY_NOT_INSTALLED: "Install it on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
+    Code.PROXY_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
+    Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
     Code.CANARY: "End the wait with `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes, or forward ports 80 and 443 of {address} to them.",

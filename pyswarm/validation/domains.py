@@ -140,8 +140,8 @@ def _options(route: Route) -> _Found:
         yield ("protocol",), f"{route.protocol!r} is not supported: use http, or h2c for gRPC"
     if route.redirect and (len(route.redirect) > MAX_TEXT or not _URL.fullmatch(route.redirect)):
         yield ("redirect",), "must be a host name, or an http:// or https:// URL without a query"
-    elif route.redirect == f"https://{route.host}":
-        yield ("redirect",), f"{route.host} would redirect to itself"
+    elif route.redirect == f"https://{route.address if route.strip_prefix else route.host}":
+        yield ("redirect",), f"{route.address} would redirect to itself"
     if not 0 <= route.max_body_size <= MAX_BODY_SIZE:
         yield ("max_body_size",), "must be at most 1024g; leave it out for no limit"
     if route.max_body_size and route.protocol == "h2c":

@@ -99,25 +99,21 @@ async def _direct(endpoints):
 
 
 class Loopback(aiohttp.abc.AbstractResolver):
+    """Resolves every name to one address."""
+
+    def __init__(self, address: str) -> None:
+        self._found = {"host": address, "family": socket.AF_INET6 if ":" in address else socket.AF_INET}
+
     async def resolve(self, host, port=0, family=socket.AF_INET):
-        return [
-            {
-                "hostname": host,
-                "host": "127.0.0.1",
-                "port": port,
-                "family": socket.AF_INET,
-                "proto": 0,
-                "flags": 0,
-            }
-        ]
+        return [{"hostname": host, "port": port, "proto": 0, "flags": 0, **self._found}]
 
     async def close(self) -> None:
         pass
 
 
-def client(**options) -> aiohttp.ClientSession:
+def client(address: str = "127.0.0.1", **options) -> aiohttp.ClientSession:
     """Return a client that never repeats a request, so that it shows each one that the proxy loses."""
-    connector = aiohttp.TCPConnector(resolver=Loopback(), **options)
+    connector = aiohttp.TCPConnector(resolver=Loopback(address), **options)
     session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
     session._retry_connection = False
     return session
@@ -140,9 +136,9 @@ class Rig:
             self._running.result()
         await end(self._running)
 
-    async def reconnect(self) -> None:
+    async def reconnect(self, address: str = "127.0.0.1") -> None:
         await self.client.close()
-        self.client = client()
+        self.client = client(address)
 
     @property
     def pid(self) -> int:

@@ -162,8 +162,12 @@ async def test_the_ca_is_not_asked_to_validate_while_no_proxy_answers(ca: Pebble
         leader.problems = (reason(Code.PROXY_PORT_HELD, port=80, holder="nginx"),)
         await leader.put(site(HOST))
         failed = await leader.settled(HOST)
-    assert failed.reason.text == "no node's proxy answers the CA's challenge: port 80 is held by nginx"
-    assert (failed.failures, ca.count("Attempting to validate")) == (0, 0)
+        assert failed.reason.text == "no node's proxy answers the CA's challenge: port 80 is held by nginx"
+        assert (failed.failures, ca.count("Attempting to validate")) == (0, 0)
+        leader.problems = ()
+        await leader.put(schedule.renewing_now(failed))
+        verify(await leader.until(HOST, lambda each: each.chain), ca)
+    assert ca.orders() == 1, "the next attempt continues the order"
 
 
 async def test_a_ca_that_is_down_untrusted_or_refusing(tmp_path: Path) -> None:

@@ -41,6 +41,14 @@ def listening(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+def has_ipv6():
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
 async def until(condition):
     async with asyncio.timeout(60):
         while not condition():  # noqa: ASYNC110 - another process changes it
@@ -125,6 +133,32 @@ async def test_the_service_sees_the_real_client_address_and_not_forged_headers(r
     assert await curl(rig, "shop.test") == "2 200"
 
 
+@pytest.mark.skipif(not has_ipv6(), reason="this machine has no IPv6 loopback address")
+async def test_an_ipv6_client_is_served_named_and_checked_also_across_a_reload(rig):
+    own, app = certificate("shop.test"), await rig.app("web")
+    routes = [
+        Route(host="shop.test", https_redirect=False, allow=("::1",)),
+        plain("shop.test/ipv4", allow=("0.0.0.0/0",)),
+    ]
+    await rig.serve(service("web", routes, app), certificates=(own,))
+    assert (await rig.fetch("shop.test")).status == 403
+    await rig.reconnect("::1")
+    assert (await rig.seen("shop.test"))["x-forwarded-for"] == "::1"
+    assert (await rig.seen("shop.test", trust=own))["x-real-ip"] == "::1"
+    pid = rig.pid
+    await rig.serve(service("web", [*routes, plain("new.test", timeout=5)], app), certificates=(own,))
+    await until(lambda: not Path(f"/proc/{pid}").exists() or stopping(pid))
+    assert (await rig.seen("shop.test", trust=own))["x-forwarded-for"] == "::1"
+    assert (await rig.fetch("shop.test/ipv4")).status == 403
+    await until(lambda: '"client":"::1"' in rig.log.read_text())
+
+
+async def test_a_redirect_can_replace_the_prefix(rig):
+    route = plain("shop.test/old", strip_prefix=True, redirect="https://shop.test/new")
+    await rig.serve(service("web", [route]))
+    assert (await rig.fetch("shop.test/old/a?b=c")).headers["Location"] == "https://shop.test/new/a?b=c"
+
+
 async def test_redirects_and_challenges(rig):
     routes = [Route(host="shop.test"), Route(host="www.shop.test", redirect="https://shop.test/a%20b")]
     challenges = (ProxyChallenge(token="t-1", answer="t-1.key"), ProxyChallenge(token="a b", answer="c"))
@@ -185,7 +219,7 @@ async def test_addresses_and_passwords_are_checked(rig):
     ]
     assert [await status("users", login) for login in ("", "ann:wrong", "bob:open sesame")] == [401] * 3
     [problem] = report.problems
-    assert "secret broken of service web: line 1" in problem.text and "salt" not in problem.text
+    assert "secret broken is invalid: line 1" in problem.text and "salt" not in problem.text
 
 
 async def test_size_and_time_limits(rig):
@@ -421,6 +455,17 @@ async def test_a_held_port_is_reported_and_taken_once_it_is_free(rig):
         await rig.seen("shop.test", trust=own)
     await rig.report(lambda report: report.challenges and not report.problems)
     assert (await rig.fetch("shop.test")).status == 308
+
+
+async def test_a_freed_port_is_taken_even_if_the_first_reload_fails(rig, monkeypatch):
+    web = service("web", [plain("shop.test")], await rig.app("web"))
+    with socket.create_server(("", PORTS[0])):
+        await rig.serve(web)
+        monkeypatch.setattr("shutil.which", lambda *args, **more: None)
+    await rig.serve(web)
+    monkeypatch.undo()
+    assert not (await rig.serve(web)).problems
+    await rig.seen("shop.test")
 
 
 async def test_a_bad_certificate_affects_only_its_own_name(rig):

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from compose.convert import convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from manager.dispatcher.proxy_table import proxy_service
+from node_agent.proxy import layout
 from pyswarm.errors import Invalid
 from pyswarm.specs import Canary
 from pyswarm.status import canary, diagnosis
@@ -84,3 +87,41 @@ def test_progress_and_why_report_the_canary() -> None:
     assert not any(deadline.over([progress], [service], stage.now + seconds) for seconds in (0, 650))
     answer = diagnosis.service(service, diagnosis.Cluster(known=known, tasks=tasks, now=stage.now))
     assert "10% of the requests" in " ".join(answer.said) and "service promote web" in answer.todo[0]
+
+
+def test_old_tasks_keep_their_port_during_an_update_that_changes_it() -> None:
+    stage = in_canary()
+    service = next(stage.view.services())
+    [route] = service.spec.domains
+    added = replace(route, path="/new", port=9000)
+    service = replace(
+        service,
+        spec=replace(service.spec, domains=(added, replace(route, port=8080))),
+        previous_spec=replace(service.previous_spec, domains=(replace(route, port=3000),)),
+    )
+    table = proxy_service(stage.view, service, "ingress")
+    sites, _ = layout.sites_of(table, {endpoint: endpoint for endpoint in layout.task_endpoints([table])})
+    ports = [sorted(server.endpoint[1] for server in site.servers) for site in sites]
+    assert ports == [[9000] * 4, [3000, 3000, 3000, 8080]]
+
+
+@pytest.mark.parametrize(
+    ("step", "notes"),
+    [
+        (
+            "traffic web.1 requests=0",
+            ("the canary got no requests, so the update continued without testing the new version",),
+        ),
+        ("traffic web.1 requests=1", ()),
+        ("promote web", ()),
+        ("update web image=a:1", ()),
+    ],
+)
+def test_a_waiting_command_says_if_the_canary_got_no_requests(step: str, notes: tuple[str, ...]) -> None:
+    stage = in_canary()
+    for line in (step, "tick 120s"):
+        stage.do(line)
+    service = next(stage.view.services())
+    known = Known({node.id: node for node in stage.view.nodes()}, {service.id: service})
+    progress = assess(service, list(stage.view.tasks()), stage.now, known)
+    assert (progress.verdict, progress.notes) == ("stable", notes)

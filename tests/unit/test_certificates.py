@@ -19,9 +19,10 @@ from manager.certificates.served import proxy_certificates
 from manager.store import backup
 from pyswarm.api import Domain
 from pyswarm.errors import Invalid
-from pyswarm.objects import Certificate, Issuer, ProxyReport, RouteTraffic
+from pyswarm.objects import Certificate, Issuer, NodeDescription, ProxyReport, Reason, RouteTraffic, Service
 from pyswarm.specs import AcmeSettings, Route
 from pyswarm.status.codes import Code
+from pyswarm.status.domains import problem
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore
@@ -117,6 +118,20 @@ def test_only_failures_that_count_against_the_cas_rate_limit_back_off_for_long(
         assert planning.next_order() == wait
 
 
+@pytest.mark.parametrize(("code", "continued"), [(Code.CA_UNREACHABLE, True), (Code.CHALLENGE_FAILED, False)])
+def test_the_next_attempt_continues_an_order_unless_the_ca_refused_it(code: Code, continued: bool) -> None:
+    planning = Planning(HOST)
+    placed = replace(planning.record().order, url="https://ca.internal/order/1", key=b"key")
+    planning.put(replace(planning.record(), order=placed))
+    planning.fail(code)
+    planning.next_order()
+    order = planning.record().order
+    assert (order.url, order.key) == ((placed.url, placed.key) if continued else ("", b""))
+    planning.issue()
+    planning.next_order()
+    assert not planning.record().order.url
+
+
 def test_retries_become_more_frequent_as_the_certificate_nears_expiry() -> None:
     planning = Planning(HOST)
     planning.issue(life=2 * DAY)
@@ -201,6 +216,49 @@ def test_the_status_follows_a_certificate_from_its_order_to_its_expiry() -> None
     planning.advance(10 * DAY)
     planning.put(site(HOST))
     assert state() == ("failed", Code.CERTIFICATE_EXPIRED, Code.NO_HEALTHY_TASK)
+
+
+def plain_http(host: str, **options) -> Route:
+    return Route(host=host, tls="off", redirect="https://example.com", **options)
+
+
+def served(planning: Planning, service_id: str, *problems: Reason) -> dict[str, tuple[str, str]]:
+    """Return each domain's state and problems, by `service@host`, while the proxy serves one service's routes."""
+    routes = planning.view.get(Service, service_id).spec.domains
+    traffic = tuple(RouteTraffic(service_id=service_id, host=each.host) for each in routes)
+    reports = {NODE.id: ProxyReport(routes=traffic, problems=problems)}
+    found = status.domains(planning.view, reports, planning.now, lambda service: True)
+    return {f"{each.service}@{each.host}": (each.state, problem(each)) for each in found}
+
+
+def test_a_proxy_problem_is_shown_only_for_the_domains_that_it_affects() -> None:
+    planning = Planning(plain_http("open.test"), plain_http("staff.test", basic_auth="users"))
+    problems = (
+        reason(Code.PROXY_PASSWORDS_INVALID, secret="users", detail="it is empty"),
+        reason(Code.PROXY_CERTIFICATE_INVALID, host="other.test"),
+        reason(Code.PROXY_PORT_HELD, port=443),
+    )
+    assert served(planning, "web", *problems) == {
+        "web@open.test": ("ready", ""),
+        "web@staff.test": ("failed", f"on n1, {problems[0].text}"),
+    }
+
+
+def test_an_address_that_another_service_still_serves_is_not_ready() -> None:
+    planning = Planning(plain_http(HOST))
+    planning.put(site(plain_http(HOST), name="new"))
+    assert served(planning, "new") == {
+        f"new@{HOST}": ("ready", ""),
+        f"web@{HOST}": ("failed", "its requests go to service new, which has the same host and path"),
+    }
+
+
+def test_a_node_of_the_previous_release_is_named_and_not_waited_for() -> None:
+    planning = Planning(plain_http(HOST))
+    planning.put(replace(NODE, id="old", description=NodeDescription(engine_version="0.2.0")))
+    assert served(planning, "web") == {
+        f"web@{HOST}": ("warning", "on old, pyswarm 0.2.0 does not support domains")
+    }
 
 
 async def test_the_cluster_ca_signs_local_names_and_survives_a_backup() -> None:

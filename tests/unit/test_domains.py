@@ -109,6 +109,7 @@ def test_the_file_and_the_flag_give_the_same_route(stack, entry, flag, expected)
         ("{host: a.test, path: /a/../b}", "path", "not a path"),
         ("{host: a.test, port: 70000}", "port", "not a port"),
         ("{host: a.test, redirect: a.test}", "redirect", "to itself"),
+        ("{host: a.test/x, strip_prefix: true, redirect: a.test/x}", "redirect", "to itself"),
         ("{host: a.test, redirect: 'b.test/?a=b'}", "redirect", "without a query"),
         ('{host: a.test, request_headers: {A: "b\\r\\nC: d"}}', "request_headers.A", "one line"),
         ("{host: a.test, response_headers: {Content-Length: 1}}", "response_headers.Content-Length", "proxy"),
@@ -191,6 +192,29 @@ async def test_the_proxys_ports_cannot_also_be_published(order):
         await c.create(ROOT, service=first)
         with pytest.raises(Conflict, match=r"edge_web publishes port 443.* a\.test of service shop_web"):
             await c.create(ROOT, service=second)
+
+
+def of_previous_release(node):
+    return replace(node, description=replace(node.description, engine_version="0.2.0"))
+
+
+async def test_a_domain_is_refused_while_a_manager_runs_the_previous_release():
+    async with cluster(of_previous_release(rounds.node("a", role="manager"))) as c:
+        with pytest.raises(Conflict, match=r"manager host-a runs pyswarm 0\.2\.0.*pyswarm upgrade"):
+            await c.create(ROOT, service=routed(service(), "a.test"))
+    async with cluster(of_previous_release(rounds.node("a"))) as c:
+        await c.create(ROOT, service=routed(service(), "a.test"))
+
+
+def test_an_agent_of_the_previous_release_gets_routes_and_keys_only_after_its_upgrade():
+    cell = Cell()
+    current, owner = cell.rounds.view.node("a"), rounds.service("web")
+    cell.rounds.put(of_previous_release(current), replace(owner, spec=routed(owner.spec, "a.test")))
+    cell.open("a", "b")
+    assert [bool(cell.tables[id].proxy.services) for id in "ab"] == [False, True]
+    cell.rounds.put(current)
+    cell.deltas()
+    assert cell.tables["a"].proxy.services
 
 
 @pytest.mark.parametrize("address", ["blog.a.test/admin", "*.a.test", "eu.wild.test"])

@@ -298,7 +298,11 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
 
 
 def _notes(look: _Look) -> Iterable[str]:
-    """Describe the nodes on which a global service cannot be deployed or updated now."""
+    """Describe a canary that tested nothing, and the nodes on which a global service cannot be deployed or updated
+    now."""
+    status = look.service.update_status
+    if status is not None and status.canary_untested is not None:
+        yield status.canary_untested.text
     if not is_global(look.service):
         return
     if not any(takes_new_tasks(node, look.service) for node in look.known.nodes.values()):

@@ -1,0 +1,24 @@
+"""Decides which nodes run a proxy for the cluster's domains. Pure."""
+
+from __future__ import annotations
+
+from manager.state import View
+from pyswarm.objects import Node
+from pyswarm.validation.constraints import node_matches
+
+
+def supports_domains(node: Node) -> bool:
+    """Return whether the node's release knows domains. An older agent runs no proxy, and an older leader sends the
+    agents no routes, which stops all proxies."""
+    return not node.description.engine_version.startswith(("0.1.", "0.2."))
+
+
+def runs_proxy(view: View, node: Node | None) -> bool:
+    """Return whether the node is to run a proxy while the cluster has a domain."""
+    selector = view.settings.ingress_node_selector
+    return node is not None and supports_domains(node) and node_matches(selector, node)
+
+
+def proxy_nodes(view: View) -> list[Node]:
+    """Return the Ready nodes that are to run a proxy."""
+    return [node for node in view.nodes() if view.is_ready(node.id) and runs_proxy(view, node)]
