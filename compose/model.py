@@ -422,7 +422,7 @@ class Domain(Part, extensions=False):
     strip_prefix = BOOL
     """Removes the path prefix from requests, and passes it in `X-Forwarded-Prefix`. Default: `false`."""
     redirect = TEXT
-    """Redirects permanently to this host name or URL, keeping the path and query."""
+    """Redirects permanently to this host name or URL, appending the path (after `strip_prefix`) and the query."""
     tls = Enum("auto", "acme", "cluster", "secret", "off")
     """The certificate's source; `off` serves only HTTP. Default: `secret` with `certificate`, otherwise `auto`."""
     certificate = TEXT

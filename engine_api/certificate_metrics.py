@@ -14,7 +14,7 @@ from pyswarm.status.domains import needs_attention
 def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
     unhealthy = GaugeMetricFamily(
         "pyswarm_domain_unhealthy",
-        "Whether the domain needs attention; the reason label has the reason code",
+        "Whether the domain's state is Warning or Failed; the reason label says why",
         labels=("host", "path", "reason"),
     )
     for each in domains:

@@ -9,13 +9,17 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from pyswarm.api import Domain
 
 _LABELS = ("host", "path", "service_name", "node_name")
-"""Each node has its own series, because its counters start again when its agent does."""
+"""Each node has its own series, because its counters reset when its agent restarts."""
 
 
 def traffic_families(domains: Sequence[Domain]) -> Iterator[Metric]:
-    requests = CounterMetricFamily("pyswarm_domain_requests", "Requests answered", labels=_LABELS)
+    requests = CounterMetricFamily(
+        "pyswarm_domain_requests", "Requests that the node's proxy answered for the domain", labels=_LABELS
+    )
     errors = CounterMetricFamily(
-        "pyswarm_domain_errors", "Responses with an error status", labels=(*_LABELS, "code")
+        "pyswarm_domain_errors",
+        "Responses for the domain with a 4xx or 5xx status",
+        labels=(*_LABELS, "code"),
     )
     latency = GaugeMetricFamily(
         "pyswarm_domain_response_seconds",

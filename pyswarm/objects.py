@@ -974,7 +974,7 @@ class Certificate(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
     source: CertificateSource = field(default_factory=CertificateSource)
-    """Where the next certificate is to come from."""
+    """The configured source, from which the next certificate will come."""
     inputs: str = ""
     """A digest of the settings and secrets that an attempt depends on. When it changes, back-off starts again."""
     issued_by: CertificateSource | None = None
@@ -988,7 +988,7 @@ class Certificate(Message):
     not_before: float = 0.0
     not_after: float = 0.0
     renew_at: float = 0.0
-    """When to replace it; 0 is at once."""
+    """When to renew the certificate; 0 is immediately."""
     ask_at: float = 0.0
     """When to ask the CA again for a renewal time (ARI); 0 is never."""
     order: CertificateOrder | None = None
@@ -1191,7 +1191,7 @@ class ProxyTarget(Message):
     address: str
     """Its address on the ingress network."""
     port: int
-    """Its port for routes that name none."""
+    """The container's port for routes without a `port`."""
     weight: int = 100
     """Its share of the service's requests relative to the other targets, from 0 to 256."""
     route_ports: tuple[int, ...] = ()
@@ -1219,7 +1219,7 @@ class ProxyCertificate(Message):
     """A certificate that the proxy presents to clients that ask for one of its names."""
 
     id: str
-    """Identifies it across renewals."""
+    """The host, which identifies the certificate across renewals."""
     names: tuple[str, ...] = ()
     """The hosts to present it for; `*.example.com` is a wildcard."""
     chain: str = ""
@@ -1238,7 +1238,7 @@ class ProxyChallenge(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyTable(Message):
-    """What a node's proxy serves, or the changes to it."""
+    """The routes, certificates and challenges that a node's proxy serves, or the changes to them."""
 
     complete: bool = False
     """Whether this replaces the node's whole table."""

@@ -488,11 +488,11 @@ class Canary(Message):
     """`x-pyswarm.canary`: an update first tries the new version on a share of the requests to the service's domains."""
 
     weight: float = 0.1
-    """That share, above 0 and below 1."""
+    """The share of requests that the new version gets, above 0 and below 1."""
     duration: float = 300.0
-    """Seconds for which it is tried."""
+    """Seconds for which the new version is tried."""
     max_error_rate: float = 0.01
-    """The highest share of its requests that may fail."""
+    """The highest share of the new version's requests that may fail."""
 
 
 TlsMode = Literal["auto", "acme", "cluster", "secret", "off"]
@@ -526,7 +526,7 @@ class Route(Message):
     max_body_size: int = 0
     """The largest request body in bytes; 0 is unlimited."""
     timeout: float | None = None
-    """Seconds for which the service may be silent during a response; None means 60."""
+    """Seconds to wait for a response, or for more of it; None means 60."""
     request_headers: StrMap = field(default_factory=_map)
     """Headers set on each request; an empty value removes the header."""
     response_headers: StrMap = field(default_factory=_map)
@@ -759,7 +759,7 @@ class AcmeSettings(Message):
     directory: str = ""
     """The URL of the CA's ACME directory; "" is Let's Encrypt."""
     roots: str = ""
-    """PEM of the CAs that vouch for the directory's own HTTPS certificate; "" uses the system's."""
+    """The root certificates, in PEM, for HTTPS connections to the directory; "" uses the system's."""
     email: str = ""
     """The account's contact address."""
     eab_key_id: str = ""

@@ -75,8 +75,8 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
 async def ca(client: Client) -> None:
     """Print the root certificate of the cluster CA.
 
-    It signs the names that no public CA does, such as *.localhost and *.internal. Pass it to `curl --cacert`, or add
-    it to a browser's trusted roots."""
+    The cluster CA signs the certificates of domains that no public CA would, such as shop.localhost or db.internal. To
+    trust them, pass its root certificate to `curl --cacert`, or add it to a browser's trusted roots."""
     click.echo(await client.domain_ca(), nl=False)
 
 
@@ -87,8 +87,8 @@ async def ca(client: Client) -> None:
 async def renew(client: Client, host: str, detach: bool) -> None:
     """Get a new certificate for a domain now.
 
-    Certificates renew themselves. Use this to skip the wait after you have fixed the cause of a failed attempt. Let's
-    Encrypt issues at most five certificates a week for one name."""
+    Certificates are renewed automatically. After a failed attempt, fix the cause and use this to retry immediately.
+    Let's Encrypt issues at most five certificates a week for one name."""
     host = canonical_host(host)
     await client.renew_certificate(host)
     if detach:
@@ -104,30 +104,32 @@ async def renew(client: Client, host: str, detach: bool) -> None:
 
 
 @domain.command()
-@click.option("--directory", metavar="URL", help="The CA's ACME directory; \"\" is Let's Encrypt.")
+@click.option("--directory", metavar="URL", help="URL of the CA's ACME directory; \"\" is Let's Encrypt.")
 @click.option(
     "--cacert",
     metavar="FILE",
-    help="PEM file of the roots that vouch for the directory's HTTPS certificate; \"\" uses the system's.",
+    help='PEM file with the root certificates for HTTPS to the directory; "" uses the system\'s.',
 )
 @click.option("--email", help="Contact address for the ACME account.")
 @click.option("--eab-key-id", metavar="ID", help="Key id for external account binding.")
-@click.option("--eab-secret", metavar="SECRET", help="Secret that holds the binding's HMAC key.")
-@click.option("--profile", help="The CA's certificate profile.")
+@click.option("--eab-secret", metavar="SECRET", help="Secret with the HMAC key for external account binding.")
+@click.option("--profile", help="Certificate profile to order, if the CA offers several.")
 @click.option(
     "--dns-command",
     metavar="PATH",
-    help="Program on the managers for DNS-01 challenges. It is run as PATH present|cleanup NAME VALUE.",
+    help="Program on the managers that sets DNS-01 TXT records. It is run as PATH present|cleanup NAME VALUE.",
 )
-@click.option("--dns-wait", type=DURATION, help="Time for a TXT record to reach all name servers.")
+@click.option(
+    "--dns-wait", type=DURATION, help="Time to wait for a new TXT record to reach all name servers."
+)
 @click.option(
     "--dns-always/--no-dns-always", default=None, help="Use DNS-01 for all names, not only for wildcards."
 )
 @connected
 async def acme(client: Client, cacert: str | None, **given: Any) -> None:
-    """Show or change where certificates are ordered.
+    """Show or change the ACME CA that issues certificates.
 
-    The default is Let's Encrypt, which needs no settings. A change of the directory replaces all ACME certificates."""
+    The default is Let's Encrypt, which needs no settings. Changing --directory reissues all ACME certificates."""
     from cli.commands.trust import cluster_of
 
     changes = {name: value for name, value in given.items() if value is not None}

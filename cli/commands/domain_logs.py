@@ -88,13 +88,13 @@ async def _read(
     try:
         return await ask_streaming(client, asked, received, node=node.id)
     except PyswarmError as error:
-        warn(f"the requests of node {name} are missing: {error}")
+        warn(f"cannot read the access log of node {name}: {error}")
         return None
 
 
 def _line(entry: Entry) -> str:
     request = f"{entry['method']} {entry['host']}{entry['path']} {entry['protocol']}"
-    shown = request.encode("unicode_escape").decode()  # a client chose this text
+    shown = request.encode("unicode_escape").decode()  # keep control characters in a request off the terminal
     answer = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
     when = datetime.fromtimestamp(entry["time"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     return f"{when} {entry['node']} {entry['client']} {answer} {shown}"

@@ -18,9 +18,7 @@ if TYPE_CHECKING:
     from pyswarm.specs import ServiceSpec
 
 WAIT = 60.0
-"""Seconds for which a command waits for certificates and proxies. After that the command returns, and the
-cluster keeps trying.
-"""
+"""Seconds for which a command waits for certificates and proxies. The cluster keeps trying afterwards."""
 _POLL = 0.1
 
 
@@ -58,7 +56,8 @@ async def show_addresses(
             explain(each)
     if any(each.tls == "cluster" for each in found):
         warn(
-            "The cluster CA signs names that are not public: `pyswarm domain ca` prints its root certificate."
+            "Domains that are not public get their certificate from the cluster's own CA. "
+            "To trust it, get its root certificate with `pyswarm domain ca`."
         )
     for each in found:
         write(f"{each.service} {'is' if each.state in ('ready', 'warning') else 'will be'} at {each.url}")

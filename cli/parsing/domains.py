@@ -40,7 +40,7 @@ def route(text: str) -> Route:
     for key, value in values.csv_fields(text if "=" in first else f"host={text}", "domain"):
         _set(fields, key.replace("_", "-"), value)
     if "host" not in fields:
-        raise Invalid(f"invalid domain {text!r}: start with its host name")
+        raise Invalid(f"--domain {text!r} has no host name: write it first, as in shop.example.com,port=8080")
     host, path = split_address(fields.pop("host"), fields.pop("path", ""))
     fields.setdefault("tls", "secret" if "certificate" in fields else "auto")
     return Route(host=host, path=path, **fields)
@@ -49,11 +49,11 @@ def route(text: str) -> Route:
 def _set(fields: dict[str, Any], key: str, value: str | None) -> None:
     name = key.replace("-", "_")
     if key not in _KEYS:
-        raise Invalid(f"unknown domain option {key!r}: use {', '.join(_KEYS)}")
+        raise Invalid(f"--domain has no option {key!r}: its options are {', '.join(_KEYS)}")
     if key in _SWITCHES:
         fields[name] = values.boolean(value, key)
     elif not value:
-        raise Invalid(f"domain option {key} needs a value: write {key}=VALUE")
+        raise Invalid(f"the option {key} of --domain needs a value: write {key}=VALUE")
     elif key in _HEADERS:
         header, _, content = value.partition(":")
         fields.setdefault(f"{name}s", {})[header.strip()] = content.strip()
@@ -66,5 +66,5 @@ def _set(fields: dict[str, Any], key: str, value: str | None) -> None:
 
 def _port(text: str) -> int:
     if not text.isdecimal() or not 0 < int(text) < 65536:
-        raise Invalid(f"invalid domain port {text!r}: use 1 to 65535")
+        raise Invalid(f"invalid port {text!r} in --domain: use the container's port, from 1 to 65535")
     return int(text)

@@ -36,7 +36,7 @@ TIMEOUT = 15
 _NONCE_TRIES = 5
 """The library repeats a request once after a rejected nonce, which is not always enough."""
 _LONGEST_WAIT = 7 * DAY
-"""The longest Retry-After that is believed."""
+"""A longer Retry-After is shortened to this many seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class Order:
 
 
 class _NewOrder(messages.NewOrder):
-    """Adds the field by which a renewal is exempt from rate limits (RFC 9773)."""
+    """Adds `replaces`, which marks an order as a renewal and exempts it from rate limits (RFC 9773)."""
 
     replaces: str = field("replaces", omitempty=True)
 
@@ -110,7 +110,7 @@ class AcmeClient:
                         "Location"
                     ]
                 except (messages.Error, errors.ConflictError, x509.ExtensionNotFound):
-                    # Order without it if another order has replaced it already, or it belongs to another account
+                    # The certificate may be replaced already, or be another account's: order without `replaces`
                     if self._status == 429 or self._status >= 500:
                         raise
             return self._post("newOrder", order).headers["Location"]
@@ -199,7 +199,7 @@ class AcmeClient:
 
     @contextmanager
     def _request(self) -> Generator[None]:
-        """Trust the configured roots, and turn every failure into a reason."""
+        """Verify the CA with the configured roots during the block, and turn every failure into AttemptFailed."""
         self._status, self.retry_after = 0, 0.0
         with tempfile.NamedTemporaryFile("w", suffix=".pem") as roots:  # `requests` takes them only as a file
             roots.write(self._settings.roots)
@@ -238,13 +238,13 @@ def _offers(authorization: messages.Authorization) -> tuple[messages.ChallengeBo
 
 
 def _detail(error: messages.Error) -> str:
-    """Return the most specific text of a problem document."""
+    """Return the most specific message in an ACME error response."""
     specific = next(iter(cast("tuple[messages.Error, ...]", error.subproblems or ())), error)
     return one_line(specific.detail or specific.description or specific.typ)
 
 
 def _root_cause(error: BaseException) -> str:
-    """Return the operating system's or OpenSSL's words from under the wrappers of `requests` and `urllib3`."""
+    """Return the operating system's or OpenSSL's error message, which `requests` and `urllib3` have wrapped."""
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner
     return one_line(getattr(error, "verify_message", "") or getattr(error, "strerror", "") or str(error))

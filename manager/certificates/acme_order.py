@@ -1,7 +1,7 @@
-"""Takes one order at an ACME CA from wherever it stands to its certificate.
+"""Completes one order at an ACME CA, whether it is new or partly done.
 
-Each step is chosen from the order's status at the CA, and the order's URL and key are stored before they matter. A new
-leader therefore continues an order instead of placing another."""
+Each step is chosen from the order's status at the CA, and the order's URL and key are stored before they are used. A
+new leader therefore continues an order instead of placing another."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 
-PATIENCE = 600.0
+STEP_TIMEOUT = 600.0
 """Seconds that the CA may take to validate, and again to sign."""
 POLL = (0.25, 10.0)
-"""The first and the longest pause between two looks at an order, in seconds."""
+"""The first and the longest pause between two polls of an order, in seconds."""
 OUTAGE_PAUSES = (1.0, 3.0)
 """Seconds before a request about a placed order is repeated, so that a short outage does not waste the order."""
 
 
 class Progress(Protocol):
-    """What an order needs from the cluster."""
+    """Stores an order's progress, and waits for the nodes' proxies to answer its challenges."""
 
     async def save(self, order: CertificateOrder) -> None:
-        """Store the order, whose key is not yet encrypted."""
+        """Store the order, encrypting its key."""
         ...
 
     def until_served(self, tokens: Sequence[str]) -> Awaitable[None]: ...
@@ -65,9 +65,8 @@ class AcmeOrder:
             await _ask(self._finalize, state)
         state = await self._until_not("ready", "processing")
         if state.status != "valid":
-            await _ask(
-                self.client.challenges, state, self.kind
-            )  # raises a challenge's error, which says more
+            # If a challenge has failed, this raises its error, which is more specific than the order's.
+            await _ask(self.client.challenges, state, self.kind)
             raise AttemptFailed(reason(Code.CA_REFUSED, detail=state.error or f"the order is {state.status}"))
         return await _ask(self.client.download, state) + b"\n" + self.order.key
 
@@ -99,17 +98,17 @@ class AcmeOrder:
     async def _until_not(self, *statuses: str) -> Order:
         pause, waited = POLL[0], 0.0
         while (state := await _ask(self.client.order, self.order.url)).status in statuses:
-            if waited >= PATIENCE:
-                detail = f"the order is still {state.status} after {PATIENCE:.0f} s"
+            if waited >= STEP_TIMEOUT:
+                detail = f"the order is still {state.status} after {STEP_TIMEOUT:.0f} s"
                 raise AttemptFailed(reason(Code.CA_REFUSED, detail=detail))
-            wait = min(max(pause, self.client.retry_after), PATIENCE)
+            wait = min(max(pause, self.client.retry_after), STEP_TIMEOUT)
             await asyncio.sleep(wait)
             pause, waited = min(pause * 2, POLL[1]), waited + wait
         return state
 
 
 async def _ask(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-    """Make a request that is safe to repeat."""
+    """Make a request in a thread, and repeat it while the CA is briefly unreachable. It must be safe to repeat."""
     for pause in OUTAGE_PAUSES:
         try:
             return await asyncio.to_thread(request, *args, **kwargs)

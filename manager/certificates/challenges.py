@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 ChallengeKind = Literal["http-01", "dns-01"]
 PROXY_WAIT = 20.0
-"""Seconds to wait for all proxies to answer a challenge. After that, one is enough."""
+"""Seconds to wait for all proxies to answer a challenge. After that, the order continues if at least one does."""
 DNS_COMMAND_TIMEOUT = 300.0
 _POLL = 0.1
 _LONGEST_TEXT = 300
@@ -99,8 +99,8 @@ async def resolve(host: str) -> list[str]:
 
 
 def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | None:
-    """Return why the host's addresses may keep the CA from the nodes. An address that is not a node's is only a hint,
-    because NAT or a load balancer may forward it."""
+    """Return why the CA may not reach the nodes at the host's addresses. An address that is not a node's is only a
+    hint, because NAT or a load balancer may forward it."""
     if not addresses:
         return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
     own = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}

@@ -1,7 +1,7 @@
 """X.509 for domains: checks a chain and its key, and signs with the cluster CA.
 
-The cluster CA is separate from the nodes' CA, so that trusting it in a browser admits no node, and a domain's key opens
-nothing in the cluster."""
+The cluster CA is separate from the nodes' CA, so a browser that trusts it does not trust the nodes'
+certificates, and a domain's key gives no access to the cluster."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def sign(root: pki.KeyPair, host: str, now: float) -> Issued:
 
 def checked(text: bytes, host: str, now: float) -> Issued:
     """Read a key and its certificate chain from PEM text, in any order. Raises Invalid unless they can serve the host
-    now. The result is encoded anew, so comments and line endings do not reach the proxy."""
+    now. The result is re-encoded, so comments and line endings do not reach the proxy."""
     blocks = [(match[1], match[0]) for match in _BLOCK.finditer(text)]
     chain = [pki.load_certificates(block)[0] for label, block in blocks if label == b"CERTIFICATE"]
     keys = [block for label, block in blocks if label.endswith(b"PRIVATE KEY")]

@@ -15,7 +15,8 @@ _KEY: Key = ("certificates", "")
 AT_ONCE = 4
 """The most ACME orders that are open at a time."""
 PACE_ORDERS, PACE_PERIOD = 250, 3 * schedule.HOUR
-"""The most hosts that are ordered from Let's Encrypt in a period. It allows 300 orders, and retries need some."""
+"""At most this many hosts are ordered from Let's Encrypt per period. Its limit is 300 orders; the rest is for
+retries."""
 
 
 class CertificateReconciler:
@@ -60,7 +61,8 @@ def _routes(service: Service | None) -> tuple[Route, ...]:
 
 
 def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:
-    """Return the record of a host that a route needs. Changed inputs end the current attempt and its back-off."""
+    """Return the record of a host that a route needs. If the settings or secrets behind it (`inputs`) have changed,
+    the current attempt and its back-off are dropped."""
     if record.inputs == inputs:
         return replace(record, unused=False) if record.unused else record
     return replace(
@@ -78,7 +80,8 @@ def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Cert
 
 
 def _worth_keeping(record: Certificate, now: float) -> bool:
-    """A CA limits how often a name is ordered, so its certificate and its back-off outlive the routes."""
+    """Return whether to keep a record that no route needs. An ACME CA limits how often a name is ordered, so its
+    certificate and its back-off are kept for a later deploy."""
     return record.source.kind == "acme" and _kept_until(record) > now
 
 
@@ -87,7 +90,7 @@ def _kept_until(record: Certificate) -> float:
 
 
 def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> dict[str, Certificate]:
-    """Return the records that get an order now, and set the timer for the others. Those that expire first go first."""
+    """Return the records that get an order now, and set the timer for the others. Renewals come first, by expiry."""
     from_acme = [each for each in records.values() if each.source.kind == "acme"]
     running = sum(each.order is not None for each in from_acme)
     recent = [each.ordered_at for each in from_acme if each.ordered_at + PACE_PERIOD > now]
@@ -101,7 +104,7 @@ def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> 
             continue
         if record.source.kind == "acme":
             if running >= AT_ONCE:
-                continue  # the end of an order is a change, which plans again
+                continue  # this runs again when an order ends
             if record.source.directory == sources.LETS_ENCRYPT and len(recent) + running >= PACE_ORDERS:
                 plan.wake_at(_KEY, min(recent, default=now) + PACE_PERIOD)
                 continue

@@ -10,9 +10,10 @@ from pyswarm.status.reasons import started
 
 MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
 BACKOFF = (MINUTE, 10 * MINUTE, 100 * MINUTE, DAY)
-"""Seconds after consecutive failures at the CA. Let's Encrypt recommends these, and allows five failures an hour."""
+"""Seconds to wait after each consecutive failure at the CA. Let's Encrypt recommends these, and allows five failures an
+hour."""
 CLOSEST_RETRIES = 15 * MINUTE
-"""The back-off shrinks as the current certificate nears its end, but not below this."""
+"""The back-off shrinks as the current certificate nears expiry, but not below this many seconds."""
 QUICK_RETRY = (5.0, 5 * MINUTE)
 """The shortest and the longest wait after a failure that counts against none of the CA's limits."""
 _COUNTED = frozenset({Code.CA_REFUSED, Code.CA_RATE_LIMITED, Code.CHALLENGE_FAILED, Code.ERROR})
@@ -56,8 +57,8 @@ def renewal_time(not_before: float, not_after: float) -> float:
 
 
 def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float) -> Certificate:
-    """Return the record with a new certificate. One that a CA backdated by most of its life is still kept for a while,
-    so that orders cannot follow each other without a pause."""
+    """Return the record with a new certificate. It is used for at least a third of its remaining lifetime, so that one
+    that the CA has backdated is not renewed immediately, again and again."""
     renew_at = max(renewal_time(new.not_before, new.not_after), now + (new.not_after - now) / 3)
     return replace(
         certificate,
@@ -107,5 +108,5 @@ def advised(certificate: Certificate, renew_at: float | None, now: float) -> Cer
 
 
 def renewing_now(certificate: Certificate) -> Certificate:
-    """Return the record after a user has asked for a new certificate at once."""
+    """Return the record after a user has asked for a new certificate now."""
     return replace(certificate, renew_at=0.0, retry_at=0.0, failures=0, reason=None)

@@ -19,7 +19,7 @@ _NOT_PUBLIC = (
 )
 """Further names that a public CA does not sign, but a private one may."""
 _PRECEDENCE: tuple[TlsMode, ...] = ("secret", "acme", "cluster", "auto")
-"""Which route decides if several have the same host."""
+"""If routes of one host have different `tls` modes, the first of these wins."""
 
 
 def routes(view: View) -> Iterator[tuple[Service, Route]]:
@@ -30,7 +30,7 @@ def routes(view: View) -> Iterator[tuple[Service, Route]]:
 
 
 def wanted(view: View) -> dict[str, CertificateSource]:
-    """Return the source of each host that is served over HTTPS."""
+    """Return the certificate source for each host that is served over HTTPS."""
     secure = [route for _, route in routes(view) if route.tls != "off"]
     secure.sort(key=lambda route: (_PRECEDENCE.index(route.tls), route.path), reverse=True)
     return {route.host: source_of(route, view.settings.acme) for route in secure}
@@ -55,7 +55,7 @@ def _under(host: str, zones: Iterable[str]) -> bool:
 
 
 def inputs(view: View, source: CertificateSource) -> str:
-    """Return a digest of everything that users can change to make a failed attempt succeed."""
+    """Return a digest of the settings and secrets that getting a certificate from this source depends on."""
     acme = view.settings.acme
     names = (acme.eab_secret,) if source.kind == "acme" else source.secrets
     ids = (secret.id for name in names if (secret := view.by_name(Secret, name)) is not None)

@@ -19,8 +19,8 @@ from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 EXPIRY_WARNING = 21 * schedule.DAY
-"""A certificate is expiring with this many seconds left, or with a seventh of its life if that is less. Renewal starts
-earlier, so this means that it is failing, or that the certificate is the user's own."""
+"""Seconds before expiry from which a certificate gets a warning, or a seventh of its lifetime if that is less. Renewal
+starts earlier, so the warning means that renewal is failing, or that the certificate comes from a secret."""
 _SEVERITY: tuple[DomainState, ...] = ("failed", "pending", "warning", "idle")
 _Finding = tuple[DomainState, Reason]
 
@@ -28,7 +28,9 @@ _Finding = tuple[DomainState, Reason]
 def domains(
     view: View, reports: Mapping[str, ProxyReport], now: float, sees: Callable[[Service], bool]
 ) -> tuple[Domain, ...]:
-    """Return the routes of the services that pass `sees`. `reports` has the latest report of each node's proxy."""
+    """Return the status of each route of the services that the caller `sees`.
+
+    `reports` has the latest report of each node's proxy."""
     proxies = _Proxies(view, reports)
     found = (
         _domain(view, service, route, proxies, now)

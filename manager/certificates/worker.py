@@ -35,7 +35,8 @@ log = logging.getLogger(__name__)
 STORE_PAUSE = 1.0
 """Seconds before a job starts again after the store has failed."""
 _Job = tuple[str, str, float]
-"""A host, its inputs, and the start of its order (0 for a request for renewal information)."""
+"""Identifies one piece of work: the host, `Certificate.inputs`, and when its order started (0 when the work is to ask
+the CA for a renewal time)."""
 
 
 def _job(record: Certificate) -> _Job:
@@ -51,17 +52,18 @@ class CertificateWorker:
     seal: Callable[[bytes], bytes]
     unseal: Callable[[bytes], bytes]
     resolve: Callable[[str], Awaitable[list[str]]] = challenges.resolve
-    _news: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _wake: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _account: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
     """Keeps concurrent orders from creating the same account twice."""
-    _advice: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    _renewal_info: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    """Makes the requests for renewal times go to the CA one at a time."""
 
     async def run(self) -> None:
         self.controller.observe(self._observe)
         running: dict[_Job, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
             while True:
-                self._news.clear()
+                self._wake.clear()
                 used = await self.controller.read(
                     lambda view: [c for c in view.all(Certificate) if not c.unused]
                 )
@@ -71,14 +73,14 @@ class CertificateWorker:
                     running.pop(job).cancel()
                 for job in due.keys() - running.keys():
                     running[job] = group.create_task(self._work(due[job]))
-                    running[job].add_done_callback(lambda _: self._news.set())
+                    running[job].add_done_callback(lambda _: self._wake.set())
                 waits = [each.ask_at - now for each in used if each.ask_at > now]
-                await within(min(waits, default=None), self._news.wait())
+                await within(min(waits, default=None), self._wake.wait())
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
         if any(isinstance(change.obj, Certificate) for change in changes):
-            self._news.set()
+            self._wake.set()
 
     async def _work(self, record: Certificate) -> None:
         try:
@@ -88,7 +90,7 @@ class CertificateWorker:
             await asyncio.sleep(STORE_PAUSE)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
-        """Apply `change` to the stored record and the time, unless the record has moved on to another job."""
+        """Apply `change` to the stored record and the time, unless this work has been superseded."""
 
         def write(tx: Transaction) -> None:
             current = tx.view.get(Certificate, record.id)
@@ -105,7 +107,7 @@ class CertificateWorker:
             raise
         except AttemptFailed as error:
             failure = error
-        except Exception as error:  # no response of a CA may end this manager's leadership
+        except Exception as error:  # an uncaught error would end this manager's leadership
             log.exception("ordering a certificate for %s failed unexpectedly", record.id)
             failure = AttemptFailed(reason(Code.ERROR, detail=challenges.one_line(repr(error))))
         else:
@@ -175,7 +177,7 @@ class CertificateWorker:
         if record.issued_by == record.source:
             settings = await self.controller.read(_settings)
             try:
-                async with self._advice, self._client(record, settings) as client:
+                async with self._renewal_info, self._client(record, settings) as client:
                     suggested = await asyncio.to_thread(client.renewal_time, record.chain)
             except Exception as error:  # the information is optional
                 log.info("no renewal information for %s: %s", record.id, error)
@@ -183,7 +185,7 @@ class CertificateWorker:
 
     @asynccontextmanager
     async def _client(self, record: Certificate, settings: AcmeSettings) -> AsyncGenerator[AcmeClient]:
-        """Yield a client with the account's key, which is stored before the CA sees it."""
+        """Yield a client for the cluster's ACME account. A new account key is stored before it is first used."""
         directory = record.source.directory
         id = hashlib.sha256(f"{directory} {settings.eab_key_id} {settings.email}".encode()).hexdigest()[:25]
 

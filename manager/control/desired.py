@@ -246,7 +246,9 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
 def promote_service(tx: Transaction, service: Service) -> Service:
     """End the canary phase of the service's update. Raises Invalid if it is not in one."""
     if canary.current(service) is None:
-        raise Invalid(f"service {service.spec.name} has no canary to promote")
+        raise Invalid(
+            f"service {service.spec.name} has no canary to promote: no update of it is in the canary phase"
+        )
     changed = promoted(service, tx.now)
     tx.put(changed)
     return changed

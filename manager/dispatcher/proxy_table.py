@@ -1,4 +1,4 @@
-"""Computes what the nodes' proxies serve, and keeps that table up to date service by service. Pure."""
+"""Computes the routes, tasks and certificates that the nodes' proxies serve, and the changes to them. Pure."""
 
 from __future__ import annotations
 
@@ -188,7 +188,8 @@ def _sorted(items: Mapping[str, T]) -> tuple[T, ...]:
 def _update(
     known: dict[str, T], found: Mapping[str, T], checked: Iterable[str]
 ) -> tuple[tuple[T, ...], tuple[str, ...]]:
-    """Store what was `found`, and drop the `checked` keys that were not. Returns the changed items and dropped keys."""
+    """Update `known` with `found`, and remove the `checked` keys that `found` lacks. Returns the changed items and the
+    removed keys."""
     removed = tuple(sorted(key for key in checked if key in known and key not in found))
     changed = {key: item for key, item in found.items() if known.get(key) != item}
     known.update(changed)

@@ -1,8 +1,9 @@
-"""Ends the canary phase of an update by what the proxies measured: it lets the update continue, or rolls it back.
+"""Ends the canary phase of an update: the error rate that the proxies measured decides whether the update continues or
+is rolled back.
 
-`update` begins the phase, and starts only a few tasks of the new version, next to old ones. The only stored state is
-`Service.in_canary`. The time counts from when the first new task ran, and the proxies count requests by task, so a new
-leader comes to the same verdict."""
+`manager.orchestrator.update` begins the phase, and starts a few tasks of the new version next to the old ones. The only
+stored state is `Service.in_canary`. The duration counts from when the first new task ran, and the proxies count
+requests by task, so a new leader reaches the same decision."""
 
 from __future__ import annotations
 
@@ -20,12 +21,12 @@ from pyswarm.status.reasons import reason, task_error
 from pyswarm.status.tasks import SELF_ENDED, ended_at, running_since
 from pyswarm.status.up_to_date import up_to_date
 
-LOOK = 2.0
-"""Seconds between looks at the counters, which is how often agents report them."""
+CHECK_PERIOD = 2.0
+"""Seconds between checks of the counters, which is how often agents report them."""
 REPORT_WAIT = 30.0
 """Seconds by which the phase is extended while a proxy has not reported, as after a change of leader."""
 LEAST_ERRORS = 5
-"""Fewer errors never end the phase early."""
+"""The fewest errors that can roll a canary back before its duration is over."""
 _SIGMAS = 3.0
 
 
@@ -39,7 +40,7 @@ def promoted(service: Service, now: float, untested: Reason | None = None) -> Se
 
 
 def clearly_above(errors: int, requests: int, limit: float) -> bool:
-    """Return whether so many errors are more than bad luck at an error rate of `limit`."""
+    """Return whether the errors exceed the rate `limit` by more than chance explains: three standard deviations."""
     return errors >= LEAST_ERRORS and errors > requests * limit + _SIGMAS * math.sqrt(
         requests * limit * (1 - limit)
     )
@@ -67,11 +68,11 @@ class CanaryJudge:
             if decided := self._verdict(view, service, now):
                 plan.put(decided)
             else:
-                plan.wake_at(key, now + LOOK)
+                plan.wake_at(key, now + CHECK_PERIOD)
         return plan
 
     def _verdict(self, view: View, service: Service, now: float) -> Service | None:
-        """Return the service after the phase, or None while it goes on."""
+        """Return the service, promoted or rolled back, or None while the phase continues."""
         settings, tasks = canary.current(service), view.tasks_of_service(service.id)
         if settings is None:
             return promoted(service, now)
@@ -105,7 +106,7 @@ class CanaryJudge:
 
 
 def _crash(service: Service, tasks: Sequence[Task]) -> Reason | None:
-    """Return why a task of the new version has ended by itself during the update, if one has."""
+    """Return the failure of a new task that has exited or failed to start during the update; None if there is none."""
     status = service.update_status
     if status is None:
         return None

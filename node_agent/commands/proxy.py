@@ -30,7 +30,7 @@ class ProxyCommands:
             return offset
         offset = asked.follow_from
         while True:
-            lines, offset = await asyncio.to_thread(self._news, asked, offset)
+            lines, offset = await asyncio.to_thread(self._new_lines, asked, offset)
             await _send(exchange, lines)
             await asyncio.sleep(FOLLOW_PERIOD)
 
@@ -39,8 +39,8 @@ class ProxyCommands:
         lines = _matching((older + current).splitlines(), asked.routes, asked.since)
         return list(deque(lines, asked.tail if asked.tail >= 0 else None)), len(current)
 
-    def _news(self, asked: ask.ReadAccessLog, offset: int) -> tuple[list[bytes], int]:
-        """Return the lines after `offset`, and the next offset. A shorter log has been copied and emptied since."""
+    def _new_lines(self, asked: ask.ReadAccessLog, offset: int) -> tuple[list[bytes], int]:
+        """Return the lines after `offset`, and the next offset. A log shorter than `offset` has been rotated."""
         older = b""
         if not self._log.exists() or self._log.stat().st_size < offset:
             older, offset = _whole_lines(self._log.with_suffix(".log.1"), offset) if offset else b"", 0

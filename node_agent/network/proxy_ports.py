@@ -1,4 +1,4 @@
-"""Keeps the proxy's private ports in a file, because the proxy goes on using them while the agent restarts."""
+"""Keeps the proxy's private ports in a file, because the proxy keeps using them while the agent restarts."""
 
 from __future__ import annotations
 

@@ -10,11 +10,11 @@ from node_agent.proxy.layout import Backend, Certificate, Layout, Server, server
 
 
 class Command(NamedTuple):
-    """HAProxy reports errors only as text, so each command comes with a part of the response that means success."""
+    """A runtime API command. HAProxy reports errors only as text, so it comes with the text that means success."""
 
     line: str
     success: str = ""
-    """"" if the response must be empty."""
+    """Text that a successful response contains; "" if a successful response is empty."""
     payload: str = ""
 
     def succeeded(self, response: str) -> bool:
@@ -22,8 +22,8 @@ class Command(NamedTuple):
 
 
 def commands(old: Layout, new: Layout) -> list[Command]:
-    """Return the commands in an order that leaves no gap: what is new is ready before what it replaces goes. Both
-    layouts must be of the same configuration (`layout.refitted`)."""
+    """Return the commands that turn `old` into `new`. Certificates and servers are added before the routes change and
+    removed afterwards, so no request fails in between. The backends of `new` must come from `layout.refitted`."""
     slots = [each for pair in zip(old.backends, new.backends, strict=True) for each in _changed_slots(*pair)]
     old_maps, new_maps = old.maps(), new.maps()
     return [

@@ -14,10 +14,10 @@ from pyswarm.validation.domains import MAX_TIMEOUT
 CONFIG = "haproxy.cfg"
 CERTIFICATES = "certificates.list"
 JAIL = "jail"
-"""The directory that HAProxy confines itself to."""
+"""HAProxy's chroot directory."""
 FRONTEND = "web"
 HOLD_SECONDS = 10
-"""How long a request waits for a task while its service has none. It is also the number of retries."""
+"""How long a request waits while its service has no task. Retries are a second apart, so this is also their number."""
 
 _CLOSED_PORT = "127.0.0.1:1"
 _LOG_FORMAT = (
@@ -127,7 +127,7 @@ def _frontend(process: Process, timeout: float) -> str:
         "http-request set-var(txn.uri) pathq,bytes(0,1024)",
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
         f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
-        "# Route by the path as a server would read it, or /%61dmin would avoid the rules of /admin.",
+        "# Route by the decoded path. Otherwise /%61dmin would bypass the access rules of /admin.",
         "http-request set-var(txn.path) path",
         f"http-request set-var(txn.path) path,url_dec,regsub(//+,/,g) if {unusual}",
         f"http-request deny deny_status 400 if {unusual} !{{ path,url_dec,concat(/) -m found }}",
@@ -150,7 +150,8 @@ def _frontend(process: Process, timeout: float) -> str:
 
 
 def _handover() -> Iterator[str]:
-    """Yield the backends that lead to the newest process, by scheme and HTTP version."""
+    """Yield the backends through which a replaced process forwards requests to the newest one, one for each scheme and
+    HTTP version."""
     for scheme in ("http", "https"):
         for version in (1, 2):
             yield _section(
@@ -176,6 +177,6 @@ def _backend(backend: Backend) -> str:
         "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
         *backend.options.lines,
         *servers,
-        # Without a task, connecting here is refused, and HAProxy looks for a server again a second later.
+        # Used only while there is no task. It refuses the connection, so HAProxy tries again a second later.
         f"server hold {_CLOSED_PORT} backup",
     )

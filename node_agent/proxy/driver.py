@@ -1,4 +1,4 @@
-"""Brings HAProxy in line with the managers' table, and reports on it. All calls block, and come one at a time."""
+"""Applies the managers' `ProxyTable` to HAProxy, and reports its state. All calls block and must not overlap."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ class Driver:
     def __init__(self, haproxy: HAProxy) -> None:
         self._haproxy = haproxy
         self._layout: Layout | None = None
-        """What the running process has; None if that is unknown, as it is after an agent restart."""
+        """The state of the running process; None if it is unknown, as after an agent restart."""
         self._held: dict[int, Reason] = {}
-        """The ports that other programs have."""
+        """Those of the proxy's two ports that other programs listen on, each with the problem to report."""
         self._failure: Reason | None = None
         self._unusable: list[Reason] = []
         """The problems with certificates and password files."""
@@ -50,8 +50,8 @@ class Driver:
         return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
     def apply(self, table: ProxyTable, reach: Mapping[Endpoint, Endpoint]) -> None:
-        """Make HAProxy serve the table. A failure becomes part of the report. `reach` maps the tasks' endpoints to
-        where the proxy connects, and must not change for an endpoint that stays in the table."""
+        """Make HAProxy serve the table. A failure becomes part of the report. `reach` maps each task's endpoint
+        to the address and port that the proxy connects to, which must not change while the task is in the table."""
         self._unusable, self._failure = [], None
         sites = self._plan_sites(table.services, reach)
         wanted = Layout((), self._usable(table.certificates), layout.challenge_answers(table.challenges))
@@ -71,8 +71,8 @@ class Driver:
         self._layout, self._held = None, {}
 
     def _plan_sites(self, services: Iterable[ProxyService], reach: Mapping[Endpoint, Endpoint]) -> list[Site]:
-        """Return all sites, planning only those of the services that have changed. Those that a rollback
-        restored come last, so that they cannot take an address back."""
+        """Return the sites of all services, recomputing only those that have changed. Rolled-back services come last,
+        so that a restored route cannot take an address back from another service."""
         known, self._sites = self._sites, {}
         for service in sorted(services, key=lambda each: each.rolled_back):
             planned = known.get(service.service_id)
@@ -83,7 +83,8 @@ class Driver:
         return [site for _, sites, _ in self._sites.values() for site in sites]
 
     def _usable(self, certificates: Iterable[ProxyCertificate]) -> dict[str, Certificate]:
-        """Return the certificates' files. One that cannot be loaded is left out, or HAProxy would not start at all."""
+        """Return the certificates by file name, without those that OpenSSL rejects: HAProxy would not start with
+        them."""
         known = self._certificates
         self._certificates = {each: known[each] if each in known else _checked(each) for each in certificates}
         self._unusable += [
@@ -94,7 +95,7 @@ class Driver:
         return dict(filter(None, self._certificates.values()))
 
     def _lacks_free_port(self) -> bool:
-        """Find out which ports other programs have, and return whether HAProxy lacks one that is free."""
+        """Note which ports other programs use, and return whether HAProxy is not listening on one that is free."""
         held = self._haproxy.held_ports()
         self._held = {port: self._held.get(port) or _held(port) for port in sorted(held)}
         return bool({self._haproxy.http_port, self._haproxy.https_port} - self._haproxy.ports() - held)
@@ -127,7 +128,7 @@ class Driver:
         self._traffic.restart()
 
     def count(self) -> None:
-        """Read HAProxy's counters, if there was any traffic."""
+        """Add HAProxy's counters to the totals, unless there was no request since the last reading."""
         if self._layout is None:
             return
         try:

@@ -34,7 +34,7 @@ class HAProxy:
     """The HAProxy processes of one agent."""
 
     def __init__(self, directory: Path, access_log: Path, http_port: int, https_port: int) -> None:
-        """`directory` gets private keys, so it must be on the tmpfs."""
+        """Private keys are written to `directory`, so it must be on a tmpfs."""
         self._directory = directory
         self._access_log = access_log
         self.http_port, self.https_port = http_port, https_port
@@ -49,7 +49,7 @@ class HAProxy:
         return self._directory / f"{generation}.{suffix}"
 
     def _pid(self, generation: int) -> int:
-        """Return a generation's pid, or 0 if it has exited. A reused pid has another root directory."""
+        """Return a generation's pid, or 0 if it has exited. The chroot tells it from a process that reuses the pid."""
         pid = read_pid(read_text(self._file(generation, "pid")))
         with suppress(FileNotFoundError, ProcessLookupError):
             if pid and Path(f"/proc/{pid}/root").samefile(self._directory / config.JAIL):
@@ -62,16 +62,16 @@ class HAProxy:
         return self._pid(self._generation)
 
     def ports(self) -> set[int]:
-        """Return the ports that it listens on."""
+        """Return the ports that the current process listens on."""
         return set(map(int, read_text(self._file(self._generation, "ports")).split())) if self.pid else set()
 
     def held_ports(self) -> set[int]:
-        """Return those of its ports that another program has."""
+        """Return the HTTP or HTTPS port, or both, if another program listens there."""
         return {port for port in {self.http_port, self.https_port} - self.ports() if _in_use(port)}
 
     def start(self, layout: Layout, held: Collection[int]) -> None:
         """Start a process that replaces the running one, without the `held` ports. Raises MissingProgram, or
-        Unavailable with HAProxy's complaint; the running process then continues."""
+        Unavailable with HAProxy's error message; in both cases the running process continues."""
         program = shutil.which("haproxy") or shutil.which("haproxy", path=_SEARCH_PATH)
         if program is None:
             raise MissingProgram("haproxy", "haproxy")
@@ -113,7 +113,7 @@ class HAProxy:
             self._file(generation, suffix).unlink(missing_ok=True)
 
     def stop(self) -> None:
-        """End all processes and their connections, and delete their files."""
+        """Kill all HAProxy processes, which closes their connections, and delete their files."""
         for pid in filter(None, map(self._pid, self._generations())):
             with suppress(ProcessLookupError):
                 _kill(pid)
@@ -173,7 +173,7 @@ def _kill(pid: int) -> None:
 
 
 def _account() -> tuple[str, str]:
-    """Return the user and group to run as: the package's own, or `nobody`."""
+    """Return the user and group to run as: `haproxy`, which the package creates, or else `nobody`."""
     try:
         user = pwd.getpwnam("haproxy")
     except KeyError:
@@ -182,7 +182,8 @@ def _account() -> tuple[str, str]:
 
 
 def _binds(port: int) -> tuple[str, ...]:
-    """Return the `bind` addresses of a port. IPv6 has its own socket, so that IPv4 clients keep their plain address."""
+    """Return the `bind` addresses of a port. IPv6 has its own socket, so that IPv4 clients do not appear as
+    `::ffff:a.b.c.d`."""
     try:
         socket.socket(socket.AF_INET6).close()
     except OSError:

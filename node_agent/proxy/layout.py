@@ -1,7 +1,7 @@
-"""Places routes in HAProxy's backends, and tasks in their servers. Pure.
+"""Assigns each route to an HAProxy backend, and each task to one of that backend's servers. Pure.
 
-A running HAProxy cannot safely get new backends or servers, so each configuration has spare ones. A change that fits
-into them needs no reload."""
+Backends and servers cannot safely be added to a running HAProxy, so each configuration has spare ones. A change that
+fits into them needs no reload."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ Endpoint = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """A task, and where the proxy connects to reach it."""
+    """A task as a backend server. `endpoint` is the address and port that the proxy connects to."""
 
     task_id: str
     endpoint: Endpoint
@@ -38,7 +38,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """A route with everything that its backend needs."""
+    """One route of a service, with its HAProxy options and its tasks."""
 
     service_id: str
     route: Route
@@ -47,7 +47,7 @@ class Site:
 
     @property
     def key(self) -> str:
-        """Return its key in the route map. The final `/` keeps `/api` from matching `/apix`."""
+        """Return the site's key in `routes.map`. The final `/` keeps `/api` from matching `/apix`."""
         return f"{self.route.address}/"
 
 
@@ -154,7 +154,7 @@ def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
 
 
 def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
-    """Return the answers by token. Both come from a CA, so any that is not base64url is left out."""
+    """Return the HTTP-01 answers by token. A CA chose the token, so a challenge that is not base64url is left out."""
     return {c.token: c.answer for c in challenges if _TOKEN.fullmatch(c.token) and _TOKEN.fullmatch(c.answer)}
 
 
@@ -162,7 +162,7 @@ def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
 
 
 def _by_key(sites: Iterable[Site]) -> dict[str, Site]:
-    """Index the sites. If a rollback has given two services the same address, the first keeps it on every node."""
+    """Index the sites by key. If a rollback has given two services the same address, the first site gets it."""
     found: dict[str, Site] = {}
     for site in sites:
         found.setdefault(site.key, site)
@@ -212,7 +212,7 @@ def _identity(server: Server) -> tuple[str, Endpoint]:
 
 
 def _filled(backend: Backend, site: Site | None) -> Backend:
-    """Return the backend serving the site. Servers that it already has keep their slots."""
+    """Return the backend changed to serve `site`, or emptied for None. Servers that it already has keep their slots."""
     if backend.site == site:
         return backend
     new = {_identity(server): server for server in (site.servers if site is not None else ())}

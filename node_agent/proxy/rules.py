@@ -1,6 +1,7 @@
 """Translates a route's options into the lines of its HAProxy backend. Pure.
 
-The managers have validated every field. Free text is also quoted here, so that it can only be data."""
+The managers have validated every field. Free text is also quoted here, so that HAProxy cannot read it as
+configuration."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ _HTTPS = "{ so_name https }"
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What a backend is configured with. Changing it takes a reload, so routes reuse backends with equal options."""
+    """A backend's configuration. Changing it takes a reload, so a route can only reuse a backend with equal options."""
 
     lines: tuple[str, ...]
     users: tuple[tuple[str, str], ...] = ()
@@ -63,7 +64,7 @@ def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
         yield from _strip_prefix(route)
         yield f"http-request redirect code 308 location {_literal(route.redirect)}%[pathq]"
     elif route.tls != "off" and route.https_redirect:
-        # A CA explains a 404 for an unknown token better than a redirect to a host that has no certificate yet.
+        # Do not redirect an unknown ACME token: the CA would report a TLS error, which hides the real problem.
         yield f"http-request return status 404 if !{_HTTPS} {{ path_beg {CHALLENGE_PATH} }}"
         yield f"http-request redirect code 308 scheme https if !{_HTTPS}"
     if route.basic_auth:
@@ -104,8 +105,8 @@ def _headers(phase: str, headers: Mapping[str, str]) -> Iterator[str]:
 
 
 def _sticky(route: Route) -> Iterator[str]:
-    """Yield the rules for sticky sessions. HAProxy's own cookies name a server, and each node has other servers for the
-    same tasks. This cookie names the task, so it holds on every node."""
+    """Yield the rules for sticky sessions. HAProxy's own cookies name a server, and the same task is a different
+    server on each node. This cookie names the task, so it works on every node."""
     if not route.sticky:
         return
     cookie = f"pyswarm_{digest(route.address)[:8]}"

@@ -30,7 +30,7 @@ RESTART_PAUSE = 0.1
 """Seconds before a proxy that has exited is started again."""
 
 OpenTasks = Callable[[Collection[Endpoint]], Awaitable[Mapping[Endpoint, Endpoint]]]
-"""Makes exactly these task endpoints reachable, and returns where to connect for each."""
+"""Makes exactly these task endpoints reachable from the host, and returns the address and port that leads to each."""
 
 
 class Proxy:
@@ -127,7 +127,7 @@ class Proxy:
         self._reported = asyncio.Event()
 
     async def _wait(self, seconds: float | None) -> None:
-        """Wait for a new table, for HAProxy to exit, or for that long."""
+        """Wait until a new table arrives or HAProxy exits, for at most `seconds`."""
         await within(seconds, first_result(self._pending.wait(), self._exit()))
 
     async def _exit(self) -> None:

@@ -1,6 +1,6 @@
 """Adds up HAProxy's counters by route and by task. Pure.
 
-HAProxy counts by backend and server. Those are reused for other routes and tasks, and start at zero after a reload."""
+HAProxy counts by backend and server. Both are reused for other routes and tasks, and a reload resets their counters."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Traffic:
         """The counters at the last reading, by backend and server."""
 
     def restart(self) -> None:
-        """Note that a new process counts from zero."""
+        """Forget the last reading, because a new HAProxy process counts from zero."""
         self._seen.clear()
 
     def add(self, backends: Iterable[Backend], stats: str) -> None:
@@ -70,7 +70,7 @@ class Traffic:
             )
 
     def follow(self, layout: Layout) -> None:
-        """List exactly the layout's routes, and forget the tasks that are not in it."""
+        """Keep totals for exactly the layout's routes, and drop those of tasks that it no longer has."""
         sites = [backend.site for backend in layout.backends if backend.site is not None]
         routes = {(site.service_id, site.key): site for site in sites}
         tasks = {server.task_id for site in sites for server in site.servers}
@@ -87,7 +87,7 @@ class Traffic:
 
 
 def _was_used(line: str) -> bool:
-    """Return whether a row has counted a session (`stot`, the eighth column). Parsing the others would be slow."""
+    """Return whether a row has counted a session (`stot`, the eighth column). Parsing all rows would be slow."""
     return line.split(",", 8)[7:8] != ["0"]
 
 

@@ -22,7 +22,7 @@ class Domain(Message):
     service: str = ""
     stack: str = ""
     tls: Literal["acme", "cluster", "secret", "off"] = "off"
-    """Where its certificate is to come from."""
+    """The configured source of its certificate."""
     state: DomainState = "pending"
     reasons: tuple[Reason, ...] = ()
     """Why it is not ready, the most important first."""
@@ -35,15 +35,15 @@ class Domain(Message):
     renew_at: float = 0.0
     """When the next attempt to get a certificate starts; 0 if none is planned."""
     attempt_failed: bool = False
-    """Whether the last attempt failed."""
+    """Whether the last attempt to get a certificate failed."""
     requests: int = 0
     """Requests on all nodes since their agents started."""
     errors: int = 0
-    """Those with a 5xx status."""
+    """How many of `requests` got a 5xx status."""
     latency: float = 0.0
     """Mean seconds until the response headers of recent requests."""
     traffic: tuple[RouteTraffic, ...] = ()
-    """The same figures for each node that serves it."""
+    """Requests, errors and latency for each node that serves the route."""
 
     @property
     def address(self) -> str:

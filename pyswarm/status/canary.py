@@ -29,7 +29,8 @@ def versions(service: Service, tasks: Iterable[Task]) -> tuple[list[Task], list[
 
 
 def weights(share: float, new: int, old: int) -> tuple[int, int]:
-    """Return the weights of each of `new` and `old` tasks that give the new ones `share` of the requests."""
+    """Return the weight of one new task and of one old task, so that the `new` tasks together get `share` of the
+    requests. `new` and `old` are numbers of tasks."""
     each_new, each_old = share / new, (1 - share) / old
     ratio = min(each_new, each_old) / max(each_new, each_old)
     low = max(1, int(MAX_WEIGHT * ratio))

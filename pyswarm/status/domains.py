@@ -21,12 +21,12 @@ def certificate(domain: Domain) -> str:
 
 
 def expiry(domain: Domain, now: float) -> str:
-    """Return when its certificate expires, such as `in 89 days`; "" if it has none."""
+    """Return when the domain's certificate expires, such as `in 89 days`; "" if it has none."""
     return _relative(domain.not_after, now) if domain.not_after else ""
 
 
 def problem(domain: Domain) -> str:
-    """Return why it is not ready; "" if it is."""
+    """Return why the domain is not ready; "" if it is."""
     return "; ".join(each.text for each in domain.reasons)
 
 
@@ -40,7 +40,7 @@ def remedy(domain: Domain, now: float) -> str:
 
 
 def utc(moment: float) -> str:
-    """Return a time for a stored message, in which a relative one would go stale."""
+    """Format a time in UTC, for stored messages, in which a relative time would go stale."""
     return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(moment))
 
 

@@ -1171,7 +1171,7 @@ class Endpoint(_message.Message):
     def __init__(self, spec: _Optional[_Union[EndpointSpec, _Mapping]] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., virtual_ips: _Optional[_Iterable[_Union[VirtualIP, _Mapping]]] = ...) -> None: ...
 
 class UpdateStatus(_message.Message):
-    __slots__ = ("state", "started_at", "completed_at", "message", "progressed_at", "next_at", "total", "reason", "stop_first", "rollback_reason")
+    __slots__ = ("state", "started_at", "completed_at", "message", "progressed_at", "next_at", "total", "reason", "stop_first", "rollback_reason", "canary_untested")
     STATE_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -1182,6 +1182,7 @@ class UpdateStatus(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     STOP_FIRST_FIELD_NUMBER: _ClassVar[int]
     ROLLBACK_REASON_FIELD_NUMBER: _ClassVar[int]
+    CANARY_UNTESTED_FIELD_NUMBER: _ClassVar[int]
     state: str
     started_at: float
     completed_at: float
@@ -1192,7 +1193,8 @@ class UpdateStatus(_message.Message):
     reason: Reason
     stop_first: Reason
     rollback_reason: Reason
-    def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    canary_untested: Reason
+    def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ..., canary_untested: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
     __slots__ = ("iteration", "last_execution", "scheduled_since")
@@ -1834,7 +1836,7 @@ class CertificateOrder(_message.Message):
     def __init__(self, started_at: _Optional[float] = ..., url: _Optional[str] = ..., key: _Optional[bytes] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ...) -> None: ...
 
 class Certificate(_message.Message):
-    __slots__ = ("id", "meta", "source", "inputs", "issued_by", "chain", "key", "issuer", "not_before", "not_after", "renew_at", "ask_at", "order", "ordered_at", "failures", "retry_at", "reason", "unused")
+    __slots__ = ("id", "meta", "source", "inputs", "issued_by", "chain", "key", "issuer", "not_before", "not_after", "renew_at", "ask_at", "order", "ordered_at", "failures", "retry_at", "reason", "unused", "interrupted")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
@@ -1853,6 +1855,7 @@ class Certificate(_message.Message):
     RETRY_AT_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     UNUSED_FIELD_NUMBER: _ClassVar[int]
+    INTERRUPTED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     source: CertificateSource
@@ -1871,7 +1874,8 @@ class Certificate(_message.Message):
     retry_at: float
     reason: Reason
     unused: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[CertificateSource, _Mapping]] = ..., inputs: _Optional[str] = ..., issued_by: _Optional[_Union[CertificateSource, _Mapping]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., ask_at: _Optional[float] = ..., order: _Optional[_Union[CertificateOrder, _Mapping]] = ..., ordered_at: _Optional[float] = ..., failures: _Optional[int] = ..., retry_at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., unused: _Optional[bool] = ...) -> None: ...
+    interrupted: CertificateOrder
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[CertificateSource, _Mapping]] = ..., inputs: _Optional[str] = ..., issued_by: _Optional[_Union[CertificateSource, _Mapping]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., ask_at: _Optional[float] = ..., order: _Optional[_Union[CertificateOrder, _Mapping]] = ..., ordered_at: _Optional[float] = ..., failures: _Optional[int] = ..., retry_at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., unused: _Optional[bool] = ..., interrupted: _Optional[_Union[CertificateOrder, _Mapping]] = ...) -> None: ...
 
 class Issuer(_message.Message):
     __slots__ = ("id", "meta", "key", "root")
@@ -2044,16 +2048,18 @@ class IngressChange(_message.Message):
     def __init__(self, service_id: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[IngressPort, _Mapping]]] = ...) -> None: ...
 
 class ProxyTarget(_message.Message):
-    __slots__ = ("task_id", "address", "port", "weight")
+    __slots__ = ("task_id", "address", "port", "weight", "route_ports")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PORT_FIELD_NUMBER: _ClassVar[int]
     WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_PORTS_FIELD_NUMBER: _ClassVar[int]
     task_id: str
     address: str
     port: int
     weight: int
-    def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ...) -> None: ...
+    route_ports: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ..., route_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ProxyService(_message.Message):
     __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back")

@@ -20,7 +20,7 @@ def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
     if settings.email and not re.fullmatch(r"[^\s@,?]+@[^\s@,?]+", settings.email):
         yield problem("email", f"{settings.email!r} is not an email address")
     if settings.roots and not _has_certificates(settings.roots):
-        yield problem("roots", "there is no certificate in PEM form")
+        yield problem("roots", "the --cacert file has no certificate in PEM form")
     if bool(settings.eab_key_id) != bool(settings.eab_secret):
         yield problem("eab_key_id", "external account binding needs both --eab-key-id and --eab-secret")
     if settings.dns_command and (not settings.dns_command.startswith("/") or "\0" in settings.dns_command):
@@ -28,7 +28,7 @@ def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
     if settings.dns_always and not settings.dns_command:
         yield problem("dns_always", "DNS-01 challenges need --dns-command")
     if not 0 <= settings.dns_wait <= LONGEST_DNS_WAIT:
-        yield problem("dns_wait", "must be at most 1h")
+        yield problem("dns_wait", "must be from 0s to 1h")
 
 
 def _has_certificates(text: str) -> bool:

@@ -18,7 +18,7 @@ Problems = Iterator[FieldProblem]
 
 HTTP_PORT, HTTPS_PORT = 80, 443
 MAX_ROUTES = 1000
-"""The limit per service."""
+"""The most routes that one service can have."""
 MAX_HEADERS, MAX_TEXT, MAX_ALLOWED = 32, 2048, 1000
 MAX_HEADER_BYTES = 4096
 """The limit for all headers that a route sets in one direction. The proxy reserves buffer space for them."""
@@ -34,7 +34,8 @@ MAX_USERS = 200
 _BCRYPT = r"\$2[aby]\$(?:0[4-9]|10)\$[A-Za-z0-9./]{53}"
 _SHA_CRYPT = r"\$[56]\$(?:rounds=[1-9][0-9]{3,4}\$)?[A-Za-z0-9./]{1,16}\$[A-Za-z0-9./]{1,86}"
 _USER = re.compile(rf"([A-Za-z0-9._@+-]{{1,255}}):({_BCRYPT}|{_SHA_CRYPT})")
-"""The proxy computes the hash for each request and serves nothing else meanwhile, so its cost is limited."""
+"""A line of an htpasswd file. The cost of the hash is limited, because computing it blocks the proxy on each
+request."""
 
 
 def canonical_host(text: str) -> str:
@@ -63,7 +64,8 @@ def redirect_url(text: str) -> str:
 
 
 def route_id(service_id: str, route: Route) -> str:
-    """Return what identifies a route in the access logs. A later owner of the address has another id."""
+    """Return a route's id in the access logs. It includes the service, so that a later owner of the address cannot read
+    earlier requests."""
     return f"{service_id}@{route.address}"
 
 
@@ -90,9 +92,9 @@ def basic_auth_users(data: bytes) -> Mapping[str, str]:
             )
         users[found[1]] = found[2]
     if not users:
-        raise Invalid("it names no user: add a line from `htpasswd -nB USER`")
+        raise Invalid("it has no users: add a line from `htpasswd -nB USER`")
     if len(users) > MAX_USERS:
-        raise Invalid(f"it names {len(users)} users, and at most {MAX_USERS} are allowed")
+        raise Invalid(f"it has {len(users)} users, and at most {MAX_USERS} are allowed")
     return users
 
 
@@ -145,7 +147,7 @@ def _options(route: Route) -> _Found:
     if not 0 <= route.max_body_size <= MAX_BODY_SIZE:
         yield ("max_body_size",), "must be at most 1024g; leave it out for no limit"
     if route.max_body_size and route.protocol == "h2c":
-        yield ("max_body_size",), "cannot limit h2c, whose streams have no length: remove one of the two"
+        yield ("max_body_size",), "cannot be used with `protocol: h2c`, whose requests state no length"
     if route.timeout is not None and not 1 <= route.timeout <= MAX_TIMEOUT:
         yield ("timeout",), "must be from 1s to 168h"
     yield from _headers("request_headers", route.request_headers)
@@ -174,7 +176,7 @@ def _headers(field: str, headers: Mapping[str, str]) -> _Found:
         if not _HEADER.fullmatch(name):
             yield (field, name), "is not a header name: use letters, digits and `-`"
         elif name.lower() in _FRAMING:
-            yield (field, name), "is set by the proxy and cannot be changed"
+            yield (field, name), "this header is set by the proxy and cannot be changed"
         if not (value.isascii() and value.isprintable()):
             yield (field, name), "the value must be one line of printable ASCII"
 
@@ -183,6 +185,6 @@ def _tls(route: Route) -> _Found:
     if route.tls not in get_args(TlsMode):
         yield ("tls",), f"{route.tls!r} is not one of {', '.join(get_args(TlsMode))}"
     elif route.tls == "secret" and not route.certificate:
-        yield ("tls",), "`secret` needs `certificate`, the name of the secret with the certificate"
+        yield ("tls",), "`tls: secret` needs `certificate`, the name of the secret with the certificate"
     elif route.tls != "secret" and (route.certificate or route.key):
         yield ("tls",), f"`certificate` and `key` need `tls: secret`, not `{route.tls}`"

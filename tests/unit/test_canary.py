@@ -59,8 +59,9 @@ def test_weights_give_the_new_tasks_their_share(share: float, new: int, old: int
 
 def in_canary() -> Stage:
     stage = Stage()
-    for line in ("node n1", "ingress", "create web image=a:1 replicas=3 canary=0.1", "update web image=a:2"):
+    for line in ("node n1", "ingress", "create web image=a:1 replicas=3 canary=0.1", "tick 1s"):
         stage.do(line)
+    stage.do("update web image=a:2")
     return stage
 
 

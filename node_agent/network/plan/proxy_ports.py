@@ -1,7 +1,8 @@
 """Plans the path from this node's HTTP proxy to tasks.
 
-The proxy runs in the host's namespace, where tasks' addresses mean nothing. Each task port that it needs gets a private
-port on one address of the transit, which the fabric translates like a published port."""
+The proxy runs in the host's network namespace, which has no route to tasks. Each task port that it needs gets a private
+port on one address of the transit link, the veth pair between the host and the overlay namespace. There, DNAT rules
+forward it to the task, as for a published port."""
 
 from __future__ import annotations
 
@@ -18,8 +19,8 @@ _FIRST, _COUNT = 1024, 65536 - 1024
 
 
 def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[Endpoint, int]:
-    """Return a private port for each wanted endpoint, oldest first. Known ones keep theirs. New ones continue after the
-    newest, so that a port is not reused while the kernel may still track its connections."""
+    """Return a private port for each wanted endpoint, oldest first. Known endpoints keep their ports. New ports are
+    counted up from the newest, so that none is reused while the kernel may still track its connections."""
     if len(wanted) > _COUNT:
         raise Unavailable(f"the proxy can reach {_COUNT} task ports, and the domains have {len(wanted)}")
     ports = {endpoint: port for endpoint, port in known.items() if endpoint in wanted}
