@@ -241,7 +241,7 @@ async def test_the_cas_early_renewal_request_and_rate_limit_are_respected() -> N
     async with serving(14000, scripted), certifying(objects) as leader:
         limited = await leader.until(HOST, lambda each: each.reason)
         (account,) = await leader.controller.read(lambda view: list(view.all(Issuer)))
-    assert limited.reason.text == "the CA's rate limit is reached: too many certificates"
+    assert limited.reason.text == "the CA's rate limit was reached: too many certificates"
     assert limited.retry_at == pytest.approx(limited.reason.since + 7200, abs=60)
     assert limited.chain == old.chain and account.key.startswith(SEAL)
     asked, order = orders

@@ -138,7 +138,7 @@ async def test_an_ipv6_client_is_served_named_and_checked_also_across_a_reload(r
     own, app = certificate("shop.test"), await rig.app("web")
     routes = [
         Route(host="shop.test", https_redirect=False, allow=("::1",)),
-        plain("shop.test/ipv4", allow=("0.0.0.0/0",)),
+        plain("shop.test/ipv4", allow=("127.0.0.0/8",)),
     ]
     await rig.serve(service("web", routes, app), certificates=(own,))
     assert (await rig.fetch("shop.test")).status == 403
