@@ -56,7 +56,7 @@ def _root(debian: Debian, *, lowest: bool) -> Path:
     base, installer = base_system(debian), CHECKOUT / "cli/machine/install-deps.sh"
     script = f"""
         /src/cli/machine/install-deps.sh
-        apt-get install -y --no-install-recommends busybox-static docker-registry e2fsprogs git
+        apt-get install -y --no-install-recommends busybox-static docker-registry e2fsprogs git pebble
         {packages.OFFLINE_PIP}
         python3 -m venv /opt/venv
         /opt/venv/bin/pip install {shlex.join(requirements)}
@@ -83,7 +83,7 @@ def main() -> int:
     script = f"""
         cd /src
         export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
-        dpkg-query -W buildah conmon etcd-server python3 runc
+        dpkg-query -W buildah conmon etcd-server haproxy python3 runc
         pip freeze | paste -sd ' '
         python -c {shlex.quote(_IMPORT_EVERYTHING)}
         python -m pytest -p no:cacheprovider {shlex.join(options.pytest) or " ".join(_TESTS)}
