@@ -5,24 +5,27 @@ Both run a global service with a host port and the default update order, in labs
 A row's time runs from the edit until the commands have returned and all three nodes serve the new line.
 
 The image has busybox, one large file of random bytes, and many small text files: 10,000 of them at 400 MB.
+
+After the times come the bytes that each worker received, pyswarm's CPU time by program, and each program's memory.
 """
 
 from __future__ import annotations
 
 import argparse
+import compileall
 import contextlib
 import json
 import os
 import resource
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import astuple, dataclass
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
@@ -36,6 +39,9 @@ from tests.e2e.lab_cluster import LabCluster, fetch
 
 PORT, REGISTRY_PORT = 8080, 5000
 PATIENCE = 600.0
+PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm")
+MEMORY_GOAL = 150
+"""MiB per process."""
 LAST_STEPS = 'COPY index.html /www/\nCMD ["/bin/httpd", "-f", "-p", "80", "-h", "/www"]\n'
 DOCKERFILE = (
     'FROM scratch\nCOPY busybox /bin/\nRUN ["/bin/busybox", "--install", "-s", "/bin"]\nCOPY vendor /vendor\n'
@@ -55,10 +61,12 @@ services:
 @dataclass(frozen=True)
 class Cost:
     seconds: float
-    cpu: float
-    """CPU seconds used by the commands and by all processes in the lab."""
-    bytes: float
-    """Received by the two workers."""
+    cpu: Counter[str]
+    """CPU seconds of the commands and of everything in the lab, by program."""
+    received: int
+    """The bytes that the busier worker received, including packet headers and all cluster traffic."""
+    changed: int = 0
+    """The uncompressed size of the image's new layers."""
 
 
 class Platform:
@@ -70,6 +78,7 @@ class Platform:
         self.machines = machines
         self.registry = f"{machines[0].address}:{REGISTRY_PORT}"
         self.environment = {"XDG_CACHE_HOME": str(directory / "cache")}
+        self.known_layers: set[str] = set()
         config = directory / f"registry-{self.title}.yml"
         storage = {"filesystem": {"rootdirectory": str(directory / "registry")}}
         config.write_text(json.dumps({"version": 0.1, "storage": storage, "http": {"addr": self.registry}}))
@@ -104,6 +113,10 @@ class Platform:
         """Pull the image `large` on a worker."""
         raise NotImplementedError
 
+    def layers(self) -> Mapping[str, int]:
+        """Return the sizes of the deployed image's layers, by an id of the step that made each."""
+        return {}
+
 
 class Pyswarm(Platform):
     title = "pyswarm"
@@ -128,6 +141,10 @@ class Pyswarm(Platform):
 
     def pull(self) -> None:
         self.run("pyswarm", "image", "pull", "--node", "w1", f"{self.registry}/large")
+
+    def layers(self) -> Mapping[str, int]:
+        lines = self.run("pyswarm", "image", "history", "--no-human", "--no-trunc", "--format=json", "app")
+        return {step["ID"]: int(step["Size"]) for step in map(json.loads, lines.splitlines())}
 
 
 class Docker(Platform):
@@ -200,37 +217,58 @@ def write_contexts(directory: Path, megabytes: int, pulled: int) -> None:
     write_files(directory / "context" / "vendor", megabytes)
     shutil.copy("/bin/busybox", directory / "context")
     write_files(directory / "large" / "vendor", pulled)
-    (directory / "on-base").mkdir()
     texts = {
         "context": DOCKERFILE,
         "on-base": f"FROM base\n{LAST_STEPS}",
+        "data": f"FROM base\nCOPY index.data /\n{LAST_STEPS}",
         "large": "FROM scratch\nCOPY vendor /\n",
     }
     for name, text in texts.items():
+        (directory / name).mkdir(exist_ok=True)
         (directory / name / "Dockerfile").write_text(text)
         (directory / name / "compose.yml").write_text(COMPOSE)
 
 
-def used(platform: Platform) -> tuple[float, int]:
-    """Return the CPU seconds and the workers' received bytes so far."""
+def program_of(pid: int) -> str:
+    """Return the name of a process's program, or of its Python module. Raises OSError if it has exited."""
+    words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+    return words[words.index("-m") + 1] if "python" in words[0] and "-m" in words else Path(words[0]).name
+
+
+def processes(platform: Platform) -> set[int]:
+    return {pid for machine in platform.machines for pid in machine.processes()}
+
+
+def cpu_seconds(platform: Platform) -> Counter[tuple[str, int]]:
+    """Return the CPU seconds so far by program and pid. Children that have exited count apart from their parent."""
     commands = resource.getrusage(resource.RUSAGE_CHILDREN)
-    ticks = 0
-    for pid in {pid for machine in platform.machines for pid in machine.processes()}:
+    found = Counter({("commands", 0): commands.ru_utime + commands.ru_stime})
+    for pid in processes(platform):
         with contextlib.suppress(OSError):
-            ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]))
+            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
+            seconds, name = [int(ticks) / os.sysconf("SC_CLK_TCK") for ticks in fields], program_of(pid)
+            found[name, pid], found[f"children of {name}", pid] = sum(seconds[:2]), sum(seconds[2:])
+    return found
+
+
+def received_bytes(platform: Platform) -> list[int]:
     counters = (Path(f"/sys/class/net/{each.link}/statistics/tx_bytes") for each in platform.machines[1:])
-    cpu = commands.ru_utime + commands.ru_stime + ticks / os.sysconf("SC_CLK_TCK")
-    return cpu, sum(int(counter.read_text()) for counter in counters)
+    return [int(counter.read_text()) for counter in counters]
 
 
 def cost(platform: Platform, work: Callable[[], None]) -> Cost:
-    before, start = used(platform), time.perf_counter()
+    os.sync()  # or this row would wait for the previous row's writes
+    cpu_before, bytes_before, start = cpu_seconds(platform), received_bytes(platform), time.perf_counter()
     work()
-    seconds, after = time.perf_counter() - start, used(platform)
-    return Cost(seconds, after[0] - before[0], after[1] - before[1])
+    seconds, cpu = time.perf_counter() - start, Counter[str]()
+    received = max(now - was for now, was in zip(received_bytes(platform), bytes_before, strict=True))
+    for (name, _), used in (cpu_seconds(platform) - cpu_before).items():
+        cpu[name] += used
+    return Cost(seconds, cpu, received)
 
 
-def deployed(platform: Platform, context: Path, *, edit: bool) -> Cost:
+def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 0) -> Cost:
+    """Deploy, and wait until all nodes serve the page. An `edit` changes the page, and `megabytes` of other data."""
     page = context / "index.html"
 
     def work() -> None:
@@ -244,15 +282,20 @@ def deployed(platform: Platform, context: Path, *, edit: bool) -> Cost:
                     raise SystemExit(f"{platform.title}: {machine.name} does not serve the new line")
                 time.sleep(0.02)
 
+    if megabytes:
+        (context / "index.data").write_bytes(os.urandom(megabytes * 1_000_000))
     found = cost(platform, work)
     until(lambda: platform.update_state() == "completed", "the update completes", PATIENCE)
-    return found
+    layers = platform.layers()
+    changed = sum(size for layer, size in layers.items() if layer not in platform.known_layers)
+    platform.known_layers.update(layers)
+    return replace(found, changed=changed)
 
 
 def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
     def median(context: str, *, edit: bool) -> Cost:
-        costs = [astuple(deployed(platform, directory / context, edit=edit)) for _ in range(runs)]
-        return Cost(*map(statistics.median, zip(*costs, strict=True)))
+        costs = [deployed(platform, directory / context, edit=edit) for _ in range(runs)]
+        return sorted(costs, key=lambda each: each.seconds)[runs // 2]
 
     rows = {"in the context: first time": deployed(platform, directory / "context", edit=True)}
     rows["in the context: nothing changed"] = median("context", edit=False)
@@ -261,6 +304,7 @@ def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
     deployed(platform, directory / "on-base", edit=True)
     rows["in the base image: nothing changed"] = median("on-base", edit=False)
     rows["in the base image: one line changed"] = median("on-base", edit=True)
+    rows["in the base image: 10 MB changed"] = deployed(platform, directory / "data", edit=True, megabytes=10)
     if isinstance(platform, Docker):
         platform.push(directory / "large", f"{platform.registry}/large")
     if (directory / "registry" / "docker").exists():
@@ -269,27 +313,53 @@ def measure(platform: Platform, directory: Path, runs: int) -> dict[str, Cost]:
 
 
 @contextlib.contextmanager
-def peak_memory(platform: Platform) -> Iterator[dict[str, int]]:
-    """Collect the largest resident size in MiB of each kind of process in the lab, sampled once a second."""
-    peaks: dict[str, int] = {}
+def peak_memory(platform: Platform) -> Iterator[Counter[str]]:
+    """Collect the peak resident size in MiB of each program in the lab. Processes are looked for once a second."""
+    peaks = Counter[str]()
     done = threading.Event()
 
     def sample() -> None:
-        while not done.wait(1.0):
-            for pid in platform.machines[0].processes() + platform.machines[1].processes():
-                with contextlib.suppress(OSError, IndexError):
-                    words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
-                    name = words[words.index("-m") + 1] if "-m" in words else Path(words[0]).name
-                    size = int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
-                    peaks[name] = max(peaks.get(name, 0), size)
+        for pid in processes(platform):
+            with contextlib.suppress(OSError, IndexError):
+                size = int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
+                name = program_of(pid)
+                peaks[name] = max(peaks[name], size)
 
-    thread = threading.Thread(target=sample)
+    def keep_sampling() -> None:
+        while not done.wait(1.0):
+            sample()
+
+    thread = threading.Thread(target=keep_sampling)
     thread.start()
     try:
         yield peaks
     finally:
         done.set()
         thread.join()
+    sample()
+
+
+def print_times(results: Mapping[str, Mapping[str, Cost]]) -> None:
+    print(f"\n{'seconds (CPU seconds)':36}" + "".join(f"{title:>18}" for title in results), end="")
+    print(f"{'time ratio':>12}{'goal':>6}{'CPU ratio':>11}")
+    for row, ours in results["pyswarm"].items():
+        costs = [each[row] for each in results.values()]
+        cells = "".join(f"{each.seconds:.2f} ({each.cpu.total():.2f})".rjust(18) for each in costs)
+        ratios = ours.seconds / costs[0].seconds, ours.cpu.total() / costs[0].cpu.total()
+        print(f"{row:36}{cells}{ratios[0]:12.2f}{0.7 if 'one line' in row else 1.0:6}{ratios[1]:11.2f}")
+
+
+def print_bytes(results: Mapping[str, Mapping[str, Cost]]) -> None:
+    print(f"\n{'kB that one worker received':36}" + "".join(f"{title:>18}" for title in results), end="")
+    print(f"{'changed layers':>16}{'ratio (goal 1.2)':>18}")
+    for row, ours in results["pyswarm"].items():
+        cells = "".join(f"{each[row].received / 1000:18,.1f}" for each in results.values())
+        changed = f"{ours.changed / 1000:16,.1f}{ours.received / ours.changed:18.2f}" if ours.changed else ""
+        print(f"{row:36}{cells}{changed}")
+
+
+def largest(values: Counter[str], unit: str, count: int) -> str:
+    return ", ".join(f"{name} {value:{unit}}" for name, value in values.most_common(count))
 
 
 def main() -> None:
@@ -298,33 +368,34 @@ def main() -> None:
     )
     parser.add_argument("--size", type=int, default=400, help="the image's size in MB")
     parser.add_argument("--pull-size", type=int, help="that of the pulled image (default: 2.5 times --size)")
-    parser.add_argument(
-        "--runs", type=int, default=3, help="rows after the first are medians of this many runs"
-    )
+    parser.add_argument("--runs", type=int, default=3, help="the short rows are medians of this many runs")
     parser.add_argument("--no-docker", action="store_true", help="measure only pyswarm, without the pull")
     options = parser.parse_args()
     pulled = 0 if options.no_docker else options.pull_size or options.size * 5 // 2
+    for package in PACKAGES:  # as pip does when it installs pyswarm
+        compileall.compile_dir(Path(__file__).parent.parent / package, quiet=1)
+    print(
+        f"{options.size} MB, pull of {pulled} MB; load average {os.getloadavg()[0]:.1f} at the start",
+        flush=True,
+    )
     results: dict[str, dict[str, Cost]] = {}
+    memory: dict[str, Counter[str]] = {}
     with tempfile.TemporaryDirectory(dir="/var/tmp", prefix="psdeploy-") as name:
         write_contexts(Path(name), options.size, pulled)
         for kind in (Pyswarm,) if options.no_docker else (Docker, Pyswarm):
-            os.sync()
             with contextlib.ExitStack() as stack:
                 platform = kind(Path(name), stack)
-                with peak_memory(platform) as peaks:
+                with peak_memory(platform) as memory[kind.title]:
                     results[kind.title] = measure(platform, Path(name), options.runs)
-            largest = sorted(peaks.items(), key=lambda each: -each[1])[:6]
-            print(f"{kind.title}: load {os.getloadavg()[0]:.1f}; peak MiB: {dict(largest)}", flush=True)
-    print(f"\n{options.size} MB, pull of {pulled} MB; seconds (CPU seconds, kB to the workers)")
-    print(f"{'':36}" + "".join(f"{title:>30}" for title in results) + "   time ratio")
+            print(f"{kind.title} measured; load average {os.getloadavg()[0]:.1f}", flush=True)
+    print_times(results)
+    print_bytes(results)
+    print("\npyswarm's CPU seconds by program; the agents' children are mostly buildah")
     for row, ours in results["pyswarm"].items():
-        costs = [each[row] for each in results.values()]
-        cells = (f"{each.seconds:.2f} ({each.cpu:.2f}, {each.bytes / 1000:,.0f})" for each in costs)
-        print(
-            f"{row:36}"
-            + "".join(f"{cell:>30}" for cell in cells)
-            + f"{ours.seconds / costs[0].seconds:13.2f}"
-        )
+        print(f"{row:36}{largest(ours.cpu, '.2f', 5)}")
+    print(f"\npeak MiB of one process (goal {MEMORY_GOAL})")
+    for title, peaks in memory.items():
+        print(f"{title:36}{largest(peaks, 'd', 6)}")
 
 
 if __name__ == "__main__":
