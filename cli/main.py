@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -158,9 +159,11 @@ def cli(
 
 def main(args: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit. This is the console script's entry point."""
+    gc.set_threshold(50_000)  # imports create many objects and no garbage
     code = run(sys.argv[1:] if args is None else list(args))
     if "asyncio" not in sys.modules:
         _exit_immediately(code)
+    gc.freeze()  # or the interpreter would scan all objects several times while it shuts down
     sys.exit(code)
 
 

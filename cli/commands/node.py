@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal
@@ -144,7 +143,7 @@ async def update(
         await client.update(found, spec)
     click.echo(name)
     if draining:
-        nodes, volumes, services = await asyncio.gather(client.nodes(), client.volumes(), client.services())
+        nodes, volumes, services = await client.nodes(), await client.volumes(), await client.services()
         for text in data_loss.drain_notices(found, nodes, volumes, services, tasks):
             warn(text)
 
@@ -200,7 +199,7 @@ async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """
 
     async def one(ref: str) -> None:
-        known, volumes, services = await asyncio.gather(client.nodes(), client.volumes(), client.services())
+        known, volumes, services = await client.nodes(), await client.volumes(), await client.services()
         found = await client.get(Node, data_loss.node_to_remove(known, ref))
         if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
             confirm_loss(data_loss.removal_warnings(found, known, volumes, services), force=force)

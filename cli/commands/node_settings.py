@@ -10,10 +10,8 @@ import click
 from cli.app import warn
 from cli.lazy import option_set
 from cli.parsing import values
-from pyswarm.api.node_commands import ChangeSettings
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Node, NodeState
-from pyswarm.remote.node_client import ask
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -126,11 +124,18 @@ def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
     return found
 
 
+async def _settings(client: Client, node: Node, changed: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Apply changes, if any, to a node's settings, and return all of its settings."""
+    from pyswarm.api.node_commands import ChangeSettings
+    from pyswarm.remote.node_client import ask
+
+    return await ask(client, ChangeSettings(changes=changed), node=node.id)
+
+
 async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
     """Apply the settings given by the flags, if any, to the node."""
     if any(value not in (None, ()) for value in given.values()):
-        present = await ask(client, ChangeSettings(), node=node.id)
-        await ask(client, ChangeSettings(changes=changes(given, present)), node=node.id)
+        await _settings(client, node, changes(given, await _settings(client, node, {})))
         warn_of_listeners(node.spec.role, given)
 
 
@@ -148,7 +153,7 @@ async def text(client: Client, node: Node) -> str:
     if node.status.state != NodeState.READY:
         return ""
     try:
-        present = await ask(client, ChangeSettings(), node=node.id)
+        present = await _settings(client, node, {})
     except PyswarmError:  # the node runs an older version
         return ""
     shown = {_TITLES[name]: present[name] for name in _TITLES if present.get(name)}

@@ -15,13 +15,12 @@ from cli.app import (
     current_app,
     warn,
 )
-from cli.commands.service import converge
 from cli.commands.stack import stack_argument
 from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
 from cli.lazy import GoCommand, option_set
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
-from pyswarm.api import DeployRequest, Release
+from pyswarm.api import DeployRequest, DeployResponse, Release
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
@@ -260,8 +259,6 @@ def _request(specs: StackSpecs, prune: bool, resolve_image: str, with_registry_a
 
 
 async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
-    from cli.releases import rollout
-    from compose.deployment import waited_for
     from compose.plan import summary
 
     answer = await client.deploy(request)
@@ -274,17 +271,30 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
         if options.get("detach"):
             click.echo(f"Revision {revision.number} of {request.stack} starts with its pre_deploy commands")
             return
-        await rollout.pre_deploy(client, revision, options)
+        from cli.releases.rollout import pre_deploy
+
+        await pre_deploy(client, revision, options)
     for line in filter(None, map(action_line, answer.actions)):
         click.echo(line)
     if all(each.action == "unchanged" for each in answer.actions):
         click.echo(f"Stack {request.stack} is up to date")
     else:
         await _warn_of_nodes(client)
-    if options.get("detach"):
-        return
-    if revision is not None:
-        await rollout.follow(client, revision, options)
+    if not options.get("detach"):
+        await _follow(client, request, answer, options)
+
+
+async def _follow(
+    client: Client, request: DeployRequest, answer: DeployResponse, options: Mapping[str, Any]
+) -> None:
+    """Show the deploy's progress until its services have converged. What that needs is imported only now, while the
+    cluster is already working."""
+    from cli.commands.service import converge
+    from cli.releases import rollout
+    from compose.deployment import waited_for
+
+    if answer.stack_revision is not None:
+        await rollout.follow(client, answer.stack_revision, options)
     elif ids := await waited_for(client, request, answer):
         await converge(client, ids, options)
 
@@ -309,7 +319,6 @@ async def build_all(client: Client, builds: Sequence[Build]) -> None:
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
     """Build one image and return its id. An error includes the last lines of the build's output."""
     from cli.builds.submit import build_on, request_for
-    from cli.commands.image import nodes_say
     from cli.output.activity import activity, is_interactive
 
     if not quiet and (_verbose() or not is_interactive()):
@@ -322,9 +331,8 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
     started = clock.monotonic()
     try:
         if quiet or _verbose():
-            return (
-                await build_on(client, asked, node, lines.append if quiet else nodes_say(False, build.image))
-            )["id"]
+            say_all = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
+            return (await build_on(client, asked, node, say_all))["id"]
         async with activity(f"Building {build.image}", clock) as show:
 
             def say(line: str) -> None:

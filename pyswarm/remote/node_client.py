@@ -1,8 +1,9 @@
-"""Sends commands to a node's agent (images, volumes, disk usage) and selects the node."""
+"""Sends commands to a node's agent (images, volumes, disk usage) and selects the node.
+
+asyncio is imported only where it is needed, because `pyswarm ps` sends commands without an event loop."""
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
@@ -13,7 +14,6 @@ from google.protobuf.message import DecodeError
 
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, NodeRequest
-from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
@@ -95,6 +95,10 @@ async def converse(
 ) -> Answer:
     """Like `ask`, for a command whose input depends on the data that the agent sends. `dialogue` yields the input, and
     is given a function that returns the agent's next message. Raises the agent's error or the dialogue's."""
+    import asyncio
+
+    from pyswarm.concurrency import run_concurrently, until_first
+
     received: asyncio.Queue[bytes] = asyncio.Queue()
     outgoing: asyncio.Queue[bytes | None] = asyncio.Queue(2)
 
@@ -129,6 +133,8 @@ async def converse(
 async def removal(client: Client, tasks: Iterable[Task]) -> None:
     """Wait until the nodes have cleaned up these removed tasks, so that their images and volumes can be removed.
     Unreachable nodes are skipped."""
+    import asyncio
+
     by_node: dict[str, list[str]] = {}
     for task in tasks:
         by_node.setdefault(task.node_id, []).append(task.id)

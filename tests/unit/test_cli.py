@@ -80,6 +80,8 @@ def test_help_and_lists_import_nothing_heavy(swarm: CliManager, monkeypatch: pyt
         (["--help"], "Management Commands:", []),
         (["service", "ls"], "nginx:latest", ["google"]),
         (["stack", "ls"], "SERVICES", ["google"]),
+        (["node", "ls"], "HOSTNAME", ["google"]),
+        (["ps"], "CONTAINER ID", ["google"]),
     )
     for words, said, loaded in cases:
         output = _python(LOADED, *words)
