@@ -188,6 +188,7 @@ class Pulls:
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:
             proofs = proven(wanted.digest, image_id, manifests)
+            self._check_layers(image_id, reference)
             self._library.store.keep(image_id, proofs)
         except Invalid:
             with suppress(PyswarmError):
@@ -195,6 +196,14 @@ class Pulls:
             raise
         await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
         self._library.origins.note(image_id, wanted.repository, wanted.digest)
+
+    def _check_layers(self, image_id: str, reference: str) -> None:
+        """Raise Invalid unless an imported image has the layers that its configuration lists. buildah checks them only
+        against the sender's manifest."""
+        store, image = self._library.store, self._library.get(image_id)
+        listed = (store.raw_config(image).get("rootfs") or {}).get("diff_ids") or []
+        if [layer.digest for layer in store.layers_of(image)] != listed:
+            raise Invalid(f"the received image is not the image {reference}: it has other layers")
 
     async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""

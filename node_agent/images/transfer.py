@@ -4,8 +4,8 @@ A node requests an image by the digest of its manifest or index. The store keeps
 exports has a different manifest and digest than in the registry. The original manifests are therefore sent too, and
 the receiver verifies this chain: one manifest has the requested digest; it names the image's configuration (an index
 does so through one of its manifests); the configuration's digest is the image's id; the configuration lists the digest
-of every uncompressed layer; and buildah checks those digests on import. The receiver keeps the manifests, so that it
-finds the image by the requested digest and can send it to further nodes.
+of every uncompressed layer; and those are the digests that buildah computed on import. The receiver keeps the
+manifests, so that it finds the image by the requested digest and can send it to further nodes.
 
 The receiver lists the layers that it already has, and the sender leaves them out. A node older than 0.3.0 sends all
 layers. After an interrupted transfer, the receiver also lists its partial layers, as `DIGEST@SIZE`. To resume such a

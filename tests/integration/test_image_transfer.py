@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
@@ -97,7 +98,17 @@ async def test_data_that_does_not_match_the_image_is_refused(lab: Lab, images: I
         async for name, data in images.export(f"demo:1@{digest}"):
             yield name, data.replace(b"hello", b"HELLO")
 
-    for fetch, reference in ((another_image, wanted), (a_path, wanted), (changed, f"demo:1@{digest}")):
+    async def without_top_layer(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        async for name, data in images.export(f"demo:1@{digest}"):
+            if name == "manifest.json":
+                manifest = json.loads(data)
+                manifest["layers"][-1] = manifest["layers"][0]
+                data = json.dumps(manifest).encode()
+            yield name, data
+
+    genuine = f"demo:1@{digest}"
+    cases = (another_image, wanted), (a_path, wanted), (changed, genuine), (without_top_layer, genuine)
+    for fetch, reference in cases:
         async with another(lab, 2, fetch) as second:
             with pytest.raises(Invalid):
                 await second.ensure(reference, "build", "")
