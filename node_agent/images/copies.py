@@ -56,16 +56,16 @@ class Copies:
 
 
 def _chunks(layer: Layer, skipped: int) -> Iterator[bytes]:
-    """Yield a layer's archive after its first `skipped` bytes, in chunks of CHUNK bytes."""
-    buffer = bytearray()
+    """Yield a layer's archive after its first `skipped` bytes, in chunks of about CHUNK bytes."""
+    gathered, size = list[bytes](), 0
     with closing(_archive(layer)) as parts:
         for part in parts:
-            buffer += part[skipped:]
-            skipped = max(0, skipped - len(part))
-            while len(buffer) >= CHUNK:
-                yield bytes(buffer[:CHUNK])
-                del buffer[:CHUNK]
-    yield bytes(buffer)
+            gathered.append(part[skipped:])
+            size, skipped = size + len(gathered[-1]), max(0, skipped - len(part))
+            if size >= CHUNK:
+                yield b"".join(gathered)
+                gathered, size = [], 0
+    yield b"".join(gathered)
 
 
 def _archive(layer: Layer) -> Generator[bytes]:
@@ -84,5 +84,15 @@ def _archive(layer: Layer) -> Generator[bytes]:
                 path = f"{real_directory(directory)}/{base}"
                 if not path.startswith(root) or not stat.S_ISREG(os.lstat(path).st_mode):
                     raise ValueError(f"{name} is not a file of the layer")
-                with open(path, "rb", buffering=0) as file:
-                    yield from iter(lambda file=file: file.read(CHUNK), b"")
+                yield from _contents(path, entry["size"])
+
+
+def _contents(path: str, size: int) -> Iterator[bytes]:
+    """Yield a file of known size. For small files, `open` and a read of CHUNK bytes would cost twice as much."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        while size and (data := os.read(descriptor, min(size, CHUNK))):
+            size -= len(data)
+            yield data
+    finally:
+        os.close(descriptor)
