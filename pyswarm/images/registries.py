@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import base64
 import json
-import urllib.error
 from collections.abc import Mapping
 
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.images.references import HUB_DOMAIN, HUB_HOST, HUB_INDEX, insecure, normal_domain, serving_host
-from pyswarm.images.registry_http import Credentials, RegistryHost
 
 HUB = f"https://{HUB_INDEX}/v1/"
 """The key of Docker Hub's credentials in Docker's configuration."""
@@ -35,6 +33,10 @@ def header(login: Mapping[str, object]) -> str:
 
 def check(server: str, username: str, password: str) -> None:
     """Check a login at the registry. Raises PermissionDenied or Unavailable."""
+    import urllib.error
+
+    from pyswarm.images.registry_http import Credentials, RegistryHost  # slow, and not needed for a deploy
+
     host = serving_host(domain(key(server)))
     local = insecure(host, ())
     login = Credentials(username, password)
