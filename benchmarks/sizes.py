@@ -2,33 +2,30 @@
 
 On one node, as root. Each dimension is measured at a large size and at ten times that; linear cost is a factor of ten
 at most. Costs are CPU seconds, so a busy machine changes them little. A stall is the most CPU time that a daemon's
-event loop used between two answers to a probe, which makes it an upper bound for the longest block.
+event loop used between two ticks of a 5 ms timer; the goal is 0.1 s.
 """
 
 from __future__ import annotations
 
 import argparse
-import asyncio
 import contextlib
 import json
 import os
 import resource
+import signal
 import sys
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from pyswarm.api.node_commands import InspectImage
-from pyswarm.client import Client
-from pyswarm.concurrency import run_concurrently
-from pyswarm.remote import node_client
 from tests.e2e.cluster import Cluster, busybox_context, until
 
 Document = dict[str, Any]
+DAEMONS = ("manager", "agent")
 SERVICE = {"image": "busybox", "command": ["sleep", "1000000"], "init": True}
 
 
@@ -51,7 +48,7 @@ def built(steps: list[str]) -> Document:
     return {
         **SERVICE,
         "image": f"built-{os.urandom(4).hex()}",
-        "build": {"context": "empty", "dockerfile_inline": text},
+        "build": {"context": "context", "dockerfile_inline": text},
     }
 
 
@@ -65,7 +62,7 @@ DIMENSIONS: Mapping[str, tuple[int, Callable[[int], Document]]] = {
     "variables": (200, lambda n: stack(environment={f"V{each}": "value" for each in range(n)})),
     "labels": (200, lambda n: stack(labels={f"label.{each}": "value" for each in range(n)})),
     "images": (2, lambda n: {"services": {f"s{each}": built([f"LABEL n={n}.{each}"]) for each in range(n)}}),
-    "layers": (5, lambda n: {"services": {"web": built([f"WORKDIR /{n}/{each}" for each in range(n)])}}),
+    "layers": (5, lambda n: {"services": {"web": built([f"COPY file /{n}/{each}" for each in range(n)])}}),
 }
 
 
@@ -75,47 +72,33 @@ def cpu_of(pid: int) -> float:
     return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
-async def watch(pid: int, probe: Callable[[], Awaitable[object]], stalls: list[float]) -> None:
-    def loop_cpu() -> float:
-        return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e9
-
-    while True:
-        before = loop_cpu()
-        await asyncio.sleep(0.03)
-        await probe()
-        stalls.append(loop_cpu() - before)
+def longest_stall(cluster: Cluster, daemon: str) -> float:
+    """Return the daemon's longest stall since the previous call (see `pyswarm.host.spans`)."""
+    file = cluster.directory / f"{daemon}.json"
+    file.unlink(missing_ok=True)
+    os.kill(cluster.pid(daemon), signal.SIGUSR1)
+    until(file.exists, f"the {daemon} writes its measurements")
+    return json.loads(file.read_text())["stall"]
 
 
 def measure(cluster: Cluster, document: Document) -> list[float]:
     """Return the seconds, the CPU seconds of the command line, manager and agent, and the two daemons' stalls."""
     file = cluster.directory / "compose.json"
     file.write_text(json.dumps(document))
-    manager, agent = cluster.pid("manager"), cluster.pid("agent")
 
     def counters() -> list[float]:
         commands = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return [time.perf_counter(), commands.ru_utime + commands.ru_stime, cpu_of(manager), cpu_of(agent)]
+        daemons = (cpu_of(cluster.pid(daemon)) for daemon in DAEMONS)
+        return [time.perf_counter(), commands.ru_utime + commands.ru_stime, *daemons]
 
-    def deploy_and_remove() -> None:
-        cluster.cli("stack", "deploy", "-c", str(file), "sized")
-        cluster.cli("stack", "rm", "sized")
-        until(lambda: not cluster.conmons(), "the containers are gone")
-
-    stalls: tuple[list[float], list[float]] = [], []
-
-    async def watched(client: Client) -> None:
-        async with run_concurrently(
-            watch(manager, client.info, stalls[0]),
-            watch(agent, lambda: node_client.ask(client, InspectImage(name="busybox")), stalls[1]),
-        ) as watchers:
-            await asyncio.to_thread(deploy_and_remove)
-            for each in watchers:
-                if each.done():
-                    each.result()
-
+    for daemon in DAEMONS:
+        longest_stall(cluster, daemon)
     before = counters()
-    cluster.ask(watched)
-    return [*(now - was for now, was in zip(counters(), before, strict=True)), *map(max, stalls)]
+    cluster.cli("stack", "deploy", "-c", str(file), "sized")
+    cluster.cli("stack", "rm", "sized")
+    until(lambda: not cluster.conmons(), "the containers are gone")
+    used = [now - was for now, was in zip(counters(), before, strict=True)]
+    return [*used, *(longest_stall(cluster, daemon) for daemon in DAEMONS)]
 
 
 def main() -> None:
@@ -125,12 +108,14 @@ def main() -> None:
     parser.add_argument("dimensions", nargs="*", help=f"default: {' '.join(DIMENSIONS)}")
     chosen = {name: DIMENSIONS[name] for name in parser.parse_args().dimensions or DIMENSIONS}
     cluster = Cluster(Path(tempfile.mkdtemp(prefix="pssizes-", dir="/var/tmp")))
+    os.environ.update(PYSWARM_SPANS=str(cluster.directory), PYSWARM_STALLS="1")
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.leave)
         cluster.init()
         cluster.build("busybox", busybox_context(cluster.directory))
         (cluster.directory / "secret").write_text("value")
-        (cluster.directory / "empty").mkdir()
+        (cluster.directory / "context").mkdir()
+        (cluster.directory / "context" / "file").write_text("text")
         titles = ("seconds", "CLI CPU", "manager CPU", "agent CPU", "manager stall", "agent stall")
         print(f"{'':18}" + "".join(f"{title:>15}" for title in titles))
         for name, (size, document) in chosen.items():

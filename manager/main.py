@@ -52,7 +52,7 @@ from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
-from pyswarm.host.spans import write_on_signal
+from pyswarm.host.spans import watch_stalls, write_on_signal
 from pyswarm.objects import Cluster, Object
 from pyswarm.transport.local_socket import LocalSocket
 from pyswarm.transport.revision import SharedRevision
@@ -386,6 +386,7 @@ def vault_socket(config: NodeConfig) -> Path:
 async def manage(config: NodeConfig) -> None:
     """Join the cluster if necessary, wait to be unlocked if the keys are locked, then run until SIGTERM. A manager that
     was removed from Raft records that, and rejoins at its next start."""
+    watch_stalls()
     vault = Vault(config.state, config.run)
     try:
         found = await joined(config)

@@ -71,7 +71,7 @@ from pyswarm.host.limits import (
     restart_after_thread_exhaustion,
 )
 from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
-from pyswarm.host.spans import timed, write_on_signal
+from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
@@ -401,6 +401,7 @@ class Agent:
     # ------------------------------------------------------------------------------ running
 
     async def run(self) -> None:
+        watch_stalls()
         stop = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)

@@ -2,10 +2,12 @@
 
 It is off unless PYSWARM_SPANS names a directory when the daemon starts. Then the parts that are wrapped with `timed`
 are measured, and SIGUSR1 writes the totals since the previous signal to `<dir>/<name>.json`.
+If PYSWARM_STALLS is set too, that file also has the longest stall of the daemon's event loop.
 """
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import inspect
 import json
@@ -20,6 +22,8 @@ T = TypeVar("T")
 
 _totals: dict[str, list[float]] = {}
 """Span -> [calls, seconds]."""
+_longest = {"stall": 0.0}
+_TICK = 0.005
 
 
 def directory() -> Path | None:
@@ -36,11 +40,25 @@ def write_on_signal(name: str) -> None:
 
     def write(number: int, frame: object) -> None:
         scratch = target / f"{name}.new"
-        scratch.write_text(json.dumps({"spans": _totals, "cpu": time.process_time()}))
+        scratch.write_text(json.dumps({"spans": _totals, "cpu": time.process_time(), **_longest}))
         scratch.replace(target / f"{name}.json")
         _totals.clear()
+        _longest["stall"] = 0.0
 
     signal.signal(signal.SIGUSR1, write)
+
+
+def watch_stalls() -> None:
+    """Record the most CPU time that the running event loop uses between two ticks of a fast timer."""
+    loop = asyncio.get_running_loop()
+
+    def tick(before: float) -> None:
+        now = time.thread_time()
+        _longest["stall"] = max(_longest["stall"], now - before)
+        loop.call_later(_TICK, tick, now)
+
+    if os.environ.get("PYSWARM_STALLS"):
+        tick(time.thread_time())
 
 
 def timed(part: T, spans: dict[str, str]) -> T:
