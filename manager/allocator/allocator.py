@@ -155,7 +155,7 @@ class Allocator:
         if before is not None:
             kept = claims_of(after)
             had = claims_of(before)
-            if not set(had.ports) <= set(kept.ports):
+            if had.ports not in ((), kept.ports) and not set(kept.ports).issuperset(had.ports):
                 keys.append(PORTS)
             networks = dict.fromkeys(id for id, _ in had.addresses if (id, _) not in kept.addresses)
             networks.update(dict.fromkeys(n.target for n in before.spec.task.networks))
@@ -336,7 +336,8 @@ class Allocator:
             self._check_port(work, service, port, rivals)
             rivals.append(port)
             ports.append(port)
-        return tuple(ports)
+        # Tasks get these ports, and a long list that is shared with the spec is encoded only once.
+        return service.spec.endpoint.ports if tuple(ports) == service.spec.endpoint.ports else tuple(ports)
 
     def _allocate_port(
         self, wanted: PortConfig, given: Sequence[PortConfig], kept: Sequence[PortConfig]
@@ -359,6 +360,8 @@ class Allocator:
         if not port.published_port:
             return
         holder = self.ledger.port_holder(port, besides=service.id)
+        if holder is None and not rivals:
+            return
         what = f"port {port.published_port}/{port.protocol}"
         if holder is not None:
             other = work.service(holder)

@@ -79,6 +79,8 @@ class Ledger:
         self._claims: dict[Owner, _Claims] = {}
         self._addresses: dict[str, dict[int, Owner]] = {}
         self._ports: dict[PortKey, dict[str, list[PortConfig]]] = {}
+        self._indexed: dict[str, tuple[PortConfig, ...]] = {}
+        """The ports that `_ports` has of each service."""
         self._vnis: dict[int, str] = {}
         self._new: dict[str, dict[str, None]] = {}
         self._held: dict[Owner, list[tuple[str, int]]] = {}
@@ -131,11 +133,6 @@ class Ledger:
             used = self._addresses[network_id]
             if used.get(number) == owner:
                 del used[number]
-        for port in claims.ports:
-            holders = self._ports[port.protocol, port.published_port]
-            holders.pop(owner[1], None)
-            if not holders:
-                del self._ports[port.protocol, port.published_port]
         if claims.vni and self._vnis.get(claims.vni) == owner[1]:
             del self._vnis[claims.vni]
         if claims.new_of is not None:
@@ -145,18 +142,32 @@ class Ledger:
                 del self._new[claims.new_of]
 
     def _add(self, owner: Owner, claims: _Claims) -> None:
+        if owner[0] == "service":
+            self._index_ports(owner[1], claims.ports)
         if claims == NOTHING:
             return
         self._claims[owner] = claims
         for network_id, number in claims.addresses:
             self._addresses.setdefault(network_id, {}).setdefault(number, owner)
-        for port in claims.ports:
-            key = (port.protocol, port.published_port)
-            self._ports.setdefault(key, {}).setdefault(owner[1], []).append(port)
         if claims.vni:
             self._vnis.setdefault(claims.vni, owner[1])
         if claims.new_of is not None:
             self._new.setdefault(claims.new_of, {})[owner[1]] = None
+
+    def _index_ports(self, service_id: str, ports: tuple[PortConfig, ...]) -> None:
+        """Replace a service's ports. It may have thousands, and most of its changes leave them as they are."""
+        if ports == self._indexed.get(service_id, ()):
+            return
+        for key in {(port.protocol, port.published_port) for port in self._indexed.pop(service_id, ())}:
+            holders = self._ports[key]
+            del holders[service_id]
+            if not holders:
+                del self._ports[key]
+        for port in ports:
+            key = (port.protocol, port.published_port)
+            self._ports.setdefault(key, {}).setdefault(service_id, []).append(port)
+        if ports:
+            self._indexed[service_id] = ports
 
     # ----------------------------------------------------------------------------------------------- reading
 
@@ -177,7 +188,9 @@ class Ledger:
 
     def port_holder(self, port: PortConfig, besides: str) -> str | None:
         """Return a service other than `besides` whose published port conflicts with this one."""
-        holders = self._ports.get((port.protocol, port.published_port), {})
+        holders = self._ports.get((port.protocol, port.published_port))
+        if holders is None:
+            return None
         for service_id in sorted(holders):
             if service_id != besides and any(clash(port, other) for other in holders[service_id]):
                 return service_id

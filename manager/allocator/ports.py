@@ -50,6 +50,8 @@ def answers(port: PortConfig, wish: PortConfig) -> bool:
 
 def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ...]:
     """Return the allocated ports that the spec still requests."""
+    if not endpoint.ports or endpoint.ports == spec.ports:
+        return endpoint.ports
     wishes = Counter(spec.ports)
     kept: list[PortConfig] = []
     for port in endpoint.ports:

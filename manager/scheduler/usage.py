@@ -193,8 +193,10 @@ class Usage:
 
     def replace(self, task_id: str, task: Task | None) -> None:
         """Replace the task's previous contribution with that of `task`."""
-        before = self._records.pop(task_id, None)
         after = _record(task) if task is not None else None
+        if isinstance(after, _Placed) and after == self._records.get(task_id):
+            return
+        before = self._records.pop(task_id, None)
         if before is not None:
             self._count(task_id, before, -1)
         if after is not None:

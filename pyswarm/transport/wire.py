@@ -133,6 +133,10 @@ def wrappers(file: str) -> dict[str, str]:
 _MANY_PORTS = 100
 _PORT_LISTS = 8
 """How many lists of at least _MANY_PORTS ports are cached."""
+_decoded_ports: dict[tuple[bytes, ...], tuple[PortConfig, ...]] = {}
+"""Long lists of ports, by the encodings of their elements."""
+_encoded_ports: dict[int, tuple[object, list[bytes]]] = {}
+"""The results of `_delimited_ports`, by the list's id. An entry keeps its list, so that the id is not reused."""
 
 _Filler = Callable[[Any, Any], None]
 _Reader = Callable[[Any], Any]
@@ -179,21 +183,25 @@ def _fill_ports(name: str) -> Callable[[Any, Any], None]:
     """Every task of a service has the service's ports, of which a media server has thousands. A long list is therefore
     encoded once."""
     fill_each = _fill_list(name, PortConfig)
-    known: dict[tuple[type, int], tuple[object, bytes]] = {}
 
     def fill(message: Any, value: Any) -> None:
         if len(value) < _MANY_PORTS:
-            return fill_each(message, value)
-        key = type(message), id(value)  # the entry keeps the list, so that its id is not reused
-        found = known.get(key)
-        if found is None:
-            alone = type(message)()
-            fill_each(alone, value)
-            found = _remember(known, key, (value, alone.SerializeToString()))
-        message.MergeFromString(found[1])
-        return None
+            fill_each(message, value)
+        else:
+            tag = _varint(message.DESCRIPTOR.fields_by_name[name].number << 3 | 2)
+            message.MergeFromString(tag + tag.join(_delimited_ports(value)))
 
     return fill
+
+
+def _delimited_ports(ports: tuple[PortConfig, ...]) -> list[bytes]:
+    """Return the encoding of each port, preceded by its length. A list that was decoded here keeps its encoding."""
+    found = _encoded_ports.get(id(ports))
+    if found is None:
+        received = next((key for key, known in list(_decoded_ports.items()) if known is ports), None)
+        encoded = [_varint(len(data)) + data for data in received or map(_plain_bytes, ports)]
+        found = _remember(_encoded_ports, id(ports), (ports, encoded))
+    return found[1]
 
 
 def _remember(known: dict[Any, T], key: object, value: T) -> T:
@@ -267,17 +275,18 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
     return read
 
 
-_port_lists: dict[tuple[bytes, ...], tuple[PortConfig, ...]] = {}
-
-
 def _read_ports(messages: Any) -> tuple[PortConfig, ...]:
-    """Decode a long list of ports once. All tasks then share one tuple, which also compares at once."""
+    """Decode a long list of ports once. All tasks then share one tuple, which also compares at once. A new list reuses
+    the ports that it has in common with the last one, as the routing mesh's list does with a task's."""
+    read = _reader(PortConfig, False)
     if len(messages) < _MANY_PORTS:
-        return tuple(map(_reader(PortConfig, False), messages))
+        return tuple(map(read, messages))
     key = tuple(each.SerializeToString() for each in messages)
-    return _port_lists.get(key) or _remember(
-        _port_lists, key, tuple(map(_reader(PortConfig, False), messages))
-    )
+    if (found := _decoded_ports.get(key)) is not None:
+        return found
+    known = {data: port for old in list(_decoded_ports.items())[-1:] for data, port in zip(*old, strict=True)}
+    ports = tuple(known.get(data) or read(each) for data, each in zip(key, messages, strict=True))
+    return _remember(_decoded_ports, key, ports)
 
 
 def _field_reader(field: Field, keep: bool) -> _Reader | None:

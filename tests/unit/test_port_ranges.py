@@ -11,7 +11,7 @@ from manager.control.desired import create_service
 from node_agent.network import port_claims
 from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.published_ports import plan_ports
-from pyswarm.objects import IngressPort, IngressTarget, Network
+from pyswarm.objects import Endpoint, IngressPort, IngressTarget, Network
 from pyswarm.specs import ContainerSpec, EndpointSpec, NetworkSpec, PortConfig, ServiceSpec, TaskSpec
 from pyswarm.transport import wire
 from tests.golden.stage import Stage
@@ -60,6 +60,9 @@ def test_a_long_list_of_ports_is_decoded_once_and_never_confused():
     read = [wire.from_bytes(EndpointSpec, wire.to_bytes(each)) for each in (one, other, one)]
     assert read == [one, other, one]
     assert read[0].ports is read[2].ports
+    assert wire.to_bytes(read[1]) == wire.to_bytes(other)
+    in_another_message = Endpoint(spec=read[0], ports=read[1].ports)
+    assert wire.from_bytes(Endpoint, wire.to_bytes(in_another_message)) == in_another_message
 
 
 def test_a_range_shares_one_chain():
