@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
@@ -26,6 +27,10 @@ class Holders:
         self._library = library
         self._mounted: dict[str, Path] = {}
         self._mounting = SingleFlight[str, Path]()
+        self._releasing = asyncio.Lock()
+        """Held by one release at a time, because buildah fails to remove a container that is already gone."""
+        self._kept: dict[object, set[str]] = {}
+        """For each release in progress, the ids of the images that it must keep."""
         self.released: dict[str, float] = {}
         """When each image was last used by a task, since this agent started."""
 
@@ -39,6 +44,8 @@ class Holders:
     async def mount(self, image: ImageConfig) -> Path:
         """Mount an image read-only and return the path. The mount belongs to a buildah working container, which
         outlives this agent and keeps the image from being removed."""
+        for kept in self._kept.values():
+            kept.add(image.id)
         known = self._mounted.get(image.id)
         if known is not None and mounts.is_mount(known):
             return known
@@ -46,6 +53,8 @@ class Holders:
 
     async def _mount(self, image_id: str) -> Path:
         name = _HOLDER + image_id[:_ID_LENGTH]
+        async with self._releasing:
+            pass  # a release may be removing this image's container
         try:
             path = await self._hold_and_mount(name, image_id)
         except Invalid:
@@ -66,8 +75,16 @@ class Holders:
         return Path((await self._library.buildah.run("mount", name)).strip())
 
     async def release(self, in_use: Sequence[str]) -> None:
-        """Unmount all images except those with the ids in `in_use`."""
-        keep = set(in_use) | set(self._mounting.keys)
+        """Unmount all images except those with the ids in `in_use`, and those that are mounted during this call."""
+        call = object()
+        self._kept[call] = {*in_use, *self._mounting.keys}
+        try:
+            async with self._releasing:
+                await self._release(self._kept[call])
+        finally:
+            del self._kept[call]
+
+    async def _release(self, keep: set[str]) -> None:
         gone = [name for name, image_id in sorted((await self._holders()).items()) if image_id not in keep]
         for image_id in sorted(set(self._mounted) - keep):
             del self._mounted[image_id]

@@ -67,9 +67,12 @@ async def test_build_ensure_mount(lab: Lab, images: Images) -> None:
     assert await successor.mount(await successor.ensure("demo:1", "never", "")) == root
     await successor.release((config.id,))
     assert mounts.is_mount(root)
-    await successor.release(())
+    await asyncio.gather(*(successor.release(()) for _ in range(3)))
     assert not mounts.is_mount(root)
     assert mounts.is_mount(await images.mount(config)), "noticed that another process let it go"
+
+    _, root = await asyncio.gather(images.release(()), images.mount(config))
+    assert mounts.is_mount(root), "a release keeps an image that was requested after it began"
 
 
 async def test_an_ensure_with_nothing_to_do_is_cheap(lab: Lab, images: Images) -> None:
