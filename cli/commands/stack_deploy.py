@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from compose.project import Project
     from compose.sources import Recorder
     from pyswarm.client import Client
+    from pyswarm.remote.node_client import Say
 
 
 def _each_file(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
@@ -331,7 +332,7 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
     started = clock.monotonic()
     try:
         if quiet or _verbose():
-            say_all = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
+            say_all: Say = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
             return (await build_on(client, asked, node, say_all))["id"]
         async with activity(f"Building {build.image}", clock) as show:
 
