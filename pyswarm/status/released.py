@@ -19,10 +19,11 @@ _Patterns = Sequence[tuple[Code, str]]
 
 
 def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
-    """Return the reason that a record's text field stands for.
+    """Return a record's current reason: the `stored` one if it still matches the record's text field, or else the one
+    parsed from that text.
 
-    An older manager keeps fields that it does not know, so after it has changed the text, the stored reason is stale.
-    """
+    An older manager keeps fields that it does not know, so after it has changed the text, the stored reason is
+    stale."""
     if not text:
         return None
     return stored if stored is not None and stored.text == text else parse(text)
@@ -34,7 +35,7 @@ def _made(code: Code, text: str, *causes: Reason, **arguments: str | None) -> Re
 
 
 def other(text: str) -> Reason:
-    """Wrap a sentence that no decision depends on."""
+    """Wrap an unrecognized sentence in a generic error reason, on which no decision depends."""
     return _made(Code.ERROR, text, detail=text)
 
 
@@ -134,7 +135,8 @@ _UPDATES: _Patterns = (
 )
 _STOP_FIRST = " (stop-first: "
 _MAX_DEPTH = 4
-"""Updates nest their causes no deeper. Anything below is a task's own output, which may imitate these sentences."""
+"""The deepest nesting of causes in an update's message. Anything below that is a task's own output, which may imitate
+these sentences."""
 
 
 def _update(text: str, depth: int = 0) -> Reason:
@@ -147,7 +149,8 @@ def _update(text: str, depth: int = 0) -> Reason:
 
 
 def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
-    """Return an update's reason and its stop-first note, which share one message."""
+    """Return an update's reason and its note on why it stops old tasks first. Released versions put both into one
+    message."""
     stored = (status.reason, status.stop_first)
     if status.message == "".join(each.text for each in stored if each is not None):
         return stored
@@ -170,3 +173,12 @@ def copy_failure(text: str) -> Reason:
 
 def backup_failure(text: str) -> Reason:
     return _made(Code.BACKUP_FAILED, text, detail=text)
+
+
+# ---------------------------------------------------------------------------------------------- redirects
+
+
+def leader_address(text: str) -> str:
+    """Return the leader's host:port from the error with which a manager redirects a node; "" for any other error."""
+    found = re.fullmatch(r"manager (\S+) leads: turn to it", text)
+    return found[1] if found else ""

@@ -5,18 +5,17 @@ tells nodes who the managers are."""
 
 from __future__ import annotations
 
-import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 
 from pyswarm.errors import PyswarmError, Unavailable
-
-_POINTER = re.compile(r"manager (\S+) leads: turn to it")
-"""Part of the protocol: managers of every release redirect with exactly this text."""
+from pyswarm.status import released
 
 
 def turn_to(address: str) -> Unavailable:
-    """Return the error with which a non-leader redirects a node. `address` is the host:port of the leader's API."""
+    """Return the error with which a non-leader redirects a node. `address` is the host:port of the leader's API.
+
+    Do not reword it: nodes of every release take the address from this text (`released.leader_address`)."""
     return Unavailable(f"manager {address} leads: turn to it")
 
 
@@ -39,5 +38,5 @@ class LeaderSearch:
 
     def refused(self, error: PyswarmError) -> None:
         """Handle a manager's refusal. If it names the leader, that address is tried next."""
-        if pointer := _POINTER.fullmatch(str(error)):
-            self._waiting.appendleft(pointer[1])
+        if address := released.leader_address(str(error)):
+            self._waiting.appendleft(address)
