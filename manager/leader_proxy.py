@@ -34,8 +34,8 @@ from pyswarm.transport.rpc import Peer, Stub, snake
 ELECTION_WAIT = 5.0
 """Seconds that a call waits for a leader to be elected."""
 NO_LEADER = (
-    "the managers have no leader: more than half of them must be up and reach each other; if the others "
-    "are permanently lost, run `pyswarm init --force-new-cluster` on a remaining one"
+    "the managers have no leader: more than half of them must be up and reach each other; if the others are "
+    "permanently lost, run `pyswarm init --force-new-cluster` on a remaining manager"
 )
 LEADER_GONE = (
     "the leader was lost before it responded, so the request may or may not have been applied: check, and "
@@ -43,7 +43,8 @@ LEADER_GONE = (
 )
 FORWARD_TIMEOUT = 300.0
 FOR_CALLER = frozenset({"CA", "Raft"})
-"""Services for nodes whose calls are forwarded anyway, together with the caller's identity."""
+"""The gRPC services whose calls from nodes are forwarded to the leader, with the caller's identity, instead of being
+redirected."""
 READS = frozenset({"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA"})
 """Read-only methods, which are retried on the next leader if the current one is lost."""
 LOOKS = (RotateRequest(), UnlockKeyRequest())
@@ -55,21 +56,21 @@ class _Moved(Unavailable):
 
 
 class LeaderProxy:
-    """The handler of one service, whichever manager is the leader. It tracks two facts, which may be reported in any
-    order: whether this process is the leader (`leader_is_self`, `resigned`), and which other manager is
-    (`leader_is`)."""
+    """Serves one gRPC service on any manager, by calling the local handler on the leader or forwarding the call to the
+    leader. It tracks two facts, which may be reported in any order: whether this process is the leader
+    (`leader_is_self`, `resigned`), and which other manager is (`leader_is`)."""
 
     def __init__(
         self,
         service: str,
         connect: Callable[[str], Stub] | None,
         info: ManagerInfo | None = None,
-        trouble: Callable[[], str] = str,
+        etcd_failure: Callable[[], str] = str,
     ) -> None:
-        """`info` describes this manager, for calls that refer to the manager that received them. `trouble` returns why
-        this manager cannot take part in Raft, or ""."""
+        """`info` describes this manager, for calls that refer to the manager that received them. `etcd_failure` returns
+        why this manager cannot take part in Raft, or ""."""
         self._connect = connect
-        self._trouble = trouble
+        self._etcd_failure = etcd_failure
         self._info = info
         self._handler: object | None = None
         self._streams: set[asyncio.Task[None]] = set()
@@ -143,16 +144,17 @@ class LeaderProxy:
         if self._handler is not None:
             return self._handler
         if self._address is None:
-            raise Unavailable(self._with_trouble(NO_LEADER))
+            raise self._with_etcd_failure(Unavailable(NO_LEADER))
         if peer.forwarded:
             raise Unavailable("the managers are changing their leader: try again")
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
 
-    def _with_trouble(self, message: str) -> str:
-        trouble = self._trouble()
-        return f"{message} (this manager: {trouble})" if trouble else message
+    def _with_etcd_failure(self, error: Unavailable) -> Unavailable:
+        """Return the error with the recent failure of this manager's etcd appended, which is its likely cause."""
+        failure = self._etcd_failure()
+        return Unavailable(f"{error} (this manager: {failure})") if failure else error
 
     def _unary(self, method: Method) -> Callable[..., Any]:
         async def call(request: Any, peer: Peer) -> Any:
@@ -163,16 +165,15 @@ class LeaderProxy:
                     if handler is not None:
                         return await getattr(handler, snake(method.name))(request, peer)
                     return self._with_own_info(await self._forward(method, self._here(request), peer))
-                except (_Moved, Deposed) as error:
-                    if not _reads(method, request) or peer.forwarded:
-                        raise type(error)(self._with_trouble(str(error))) from None
-                    await self._changed(handler)
                 except Unavailable as error:
-                    if handler is not None and self._trouble():
-                        raise Unavailable(self._with_trouble(str(error))) from None
-                    if handler is not None or await asyncio.to_thread(probe, address or "") is Sign.ANSWERED:
+                    leader_changed = isinstance(error, _Moved | Deposed)
+                    if leader_changed and _reads(method, request) and not peer.forwarded:
+                        await self._changed(handler)
+                    elif leader_changed or handler is not None:
+                        raise self._with_etcd_failure(error) from None
+                    elif await asyncio.to_thread(probe, address or "") is Sign.ANSWERED:
                         raise
-                    if not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):
+                    elif not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):
                         raise Unavailable(
                             f"the last leader, manager {address}, is unreachable ({error}): {NO_LEADER}"
                         ) from None
@@ -180,7 +181,8 @@ class LeaderProxy:
         return call
 
     async def _changed(self, handler: object | None) -> None:
-        """Wait briefly until `handler`, which has just found that it lost leadership, is removed."""
+        """Wait briefly until the local `handler`, which has just reported that this manager lost leadership, is
+        unregistered."""
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
