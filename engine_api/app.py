@@ -85,9 +85,9 @@ ROUTES: tuple[Route, ...] = (
 )
 """All routes served. docs/reference/docker-compatibility.md lists the same ones."""
 BEGUN = web.RequestKey("begun", bool)
-"""Set on a request once its response headers have been sent."""
+"""The key under which a request records that its response headers have been sent."""
 HEARD = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
-"""Connections on which at least one request has arrived."""
+"""The connections on which at least one request has arrived."""
 _MISSING = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
 """Matches the managers' "no such ..." errors, which are rewritten to the "... not found" that Docker's clients look
 for."""

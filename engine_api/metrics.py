@@ -38,11 +38,19 @@ _LABELS = (
     *(f"{_SWARM}{what}" for what in ("node_id", "service_id", "service_name", "task_id", "task_name")),
 )
 _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
-    ("cpu_usage_seconds", "CPU time used", lambda use: use.cpu_nanos / 1e9),
-    ("network_receive_bytes", "Bytes received", lambda use: use.network_rx),
-    ("network_transmit_bytes", "Bytes sent", lambda use: use.network_tx),
-    ("fs_reads_bytes", "Bytes read from disks", lambda use: use.block_read),
-    ("fs_writes_bytes", "Bytes written to disks", lambda use: use.block_write),
+    ("cpu_usage_seconds", "CPU time used by the container, in seconds", lambda use: use.cpu_nanos / 1e9),
+    (
+        "network_receive_bytes",
+        "Bytes that the container has received over the network",
+        lambda use: use.network_rx,
+    ),
+    (
+        "network_transmit_bytes",
+        "Bytes that the container has sent over the network",
+        lambda use: use.network_tx,
+    ),
+    ("fs_reads_bytes", "Bytes that the container has read from disks", lambda use: use.block_read),
+    ("fs_writes_bytes", "Bytes that the container has written to disks", lambda use: use.block_write),
 )
 _MACHINE = ("/", *("" for _ in _LABELS[1:]))
 """Labels of cAdvisor's root container, which stands for the machine. Here it is the sum of all containers."""
@@ -52,20 +60,28 @@ _GAUGES: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("last_seen", "When the container was last seen, in Unix time", lambda use: use.timestamp),
     (
         "memory_usage_bytes",
-        "Memory in use, including the page cache",
+        "Memory used by the container, including the page cache, in bytes",
         lambda use: max(use.memory, use.memory_rss + use.memory_cache),
     ),
-    ("memory_cache", "Bytes of page cache", lambda use: use.memory_cache),
-    ("memory_rss", "Resident memory of the processes, in bytes", lambda use: use.memory_rss),
-    ("memory_working_set_bytes", "Memory in use that cannot be reclaimed", lambda use: use.memory),
-    ("spec_memory_limit_bytes", "Memory limit; 0 for none", lambda use: use.memory_limit),
-    ("processes", "Processes and threads", lambda use: use.pids),
+    ("memory_cache", "Page cache used by the container, in bytes", lambda use: use.memory_cache),
+    ("memory_rss", "Resident memory of the container's processes, in bytes", lambda use: use.memory_rss),
+    (
+        "memory_working_set_bytes",
+        "Memory used by the container that cannot be reclaimed, in bytes",
+        lambda use: use.memory,
+    ),
+    (
+        "spec_memory_limit_bytes",
+        "Memory limit of the container, in bytes; 0 for none",
+        lambda use: use.memory_limit,
+    ),
+    ("processes", "Number of processes and threads in the container", lambda use: use.pids),
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """The data for one scrape."""
+    """The cluster's objects and container stats that one Prometheus scrape reports."""
 
     info: InfoResponse
     nodes: Sequence[Node] = ()
@@ -97,16 +113,18 @@ def families(figures: Figures) -> Iterator[Metric]:
 def _cluster(figures: Figures) -> Iterator[Metric]:
     info = figures.info
     node = GaugeMetricFamily(
-        "swarm_node_info", "The node that serves these metrics", labels=("node_id", "swarm_id")
+        "swarm_node_info",
+        "Always 1; the labels identify the node that serves these metrics",
+        labels=("node_id", "swarm_id"),
     )
     node.add_metric((info.node_id, info.cluster.id if info.cluster else ""), 1)
     yield node
     yield GaugeMetricFamily(
         "swarm_manager_leader", "Whether this manager is the leader", value=info.is_leader
     )
-    yield _by_state("swarm_manager_nodes", "Nodes", NodeState, (each.status.state for each in figures.nodes))
+    yield _by_state("swarm_manager_nodes", "nodes", NodeState, (each.status.state for each in figures.nodes))
     yield _by_state(
-        "swarm_manager_tasks_total", "Tasks", TaskState, (each.status.state for each in figures.tasks)
+        "swarm_manager_tasks_total", "tasks", TaskState, (each.status.state for each in figures.tasks)
     )
     managers = GaugeMetricFamily(
         "pyswarm_managers", "Number of managers by reachability", labels=("reachability",)
@@ -135,14 +153,16 @@ def _cluster(figures: Figures) -> Iterator[Metric]:
         "configs": figures.configs,
     }
     for what, count in counts.items():
-        yield GaugeMetricFamily(f"swarm_manager_{what}_total", f"Number of {what}", value=count)
+        yield GaugeMetricFamily(
+            f"swarm_manager_{what}_total", f"Number of {what} in the cluster", value=count
+        )
 
 
 def _by_state(
     name: str, what: str, states: Iterable[NodeState | TaskState], found: Iterable[NodeState | TaskState]
 ) -> Metric:
     """Return a metric with one sample per state, including states with a count of zero."""
-    metric = GaugeMetricFamily(name, f"{what} by state", labels=("state",))
+    metric = GaugeMetricFamily(name, f"Number of {what} in the cluster, by state", labels=("state",))
     counted = Counter(found)
     for state in states:
         metric.add_metric((state.name.lower(),), counted[state])
@@ -152,8 +172,12 @@ def _by_state(
 def _services(figures: Figures) -> Iterator[Metric]:
     """Yield each service's desired and running task counts, which alerts are based on."""
     labels = ("service_name", "service_id", "mode")
-    desired = GaugeMetricFamily("swarm_service_replicas", "Number of desired tasks", labels=labels)
-    running = GaugeMetricFamily("swarm_service_replicas_running", "Number of running tasks", labels=labels)
+    desired = GaugeMetricFamily(
+        "swarm_service_replicas", "Number of tasks that the service should be running", labels=labels
+    )
+    running = GaugeMetricFamily(
+        "swarm_service_replicas_running", "Number of the service's tasks that are running", labels=labels
+    )
     counts = counts_of(figures.services, figures.tasks)
     for each in figures.services:
         values, count = (each.spec.name, each.id, each.spec.mode.kind), counts[each.id]
@@ -200,7 +224,7 @@ def _volumes(figures: Figures) -> Iterator[Metric]:
     )
     frozen = GaugeMetricFamily(
         "pyswarm_volume_freeze_seconds",
-        "How long the volume's last snapshot froze its containers",
+        "Seconds for which the volume's last snapshot paused its containers",
         labels=("volume",),
     )
     for each in figures.volumes:
@@ -241,7 +265,9 @@ def _containers(figures: Figures) -> Iterator[Metric]:
                 metric.add_metric(_MACHINE, sum(value(use) for _, use in rows))
             yield metric
     states = GaugeMetricFamily(
-        "container_tasks_state", "Processes and threads by state", labels=(*_LABELS, "state")
+        "container_tasks_state",
+        "Number of processes and threads in the container, by state",
+        labels=(*_LABELS, "state"),
     )
     for labels, use in rows:
         for state in _STATES:
@@ -279,7 +305,7 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
     ("spec_cpu_period", "CPU quota period, in microseconds", _period),
     (
         "spec_cpu_shares",
-        "CPU weight relative to other containers",
+        "CPU weight of the container, relative to other containers",
         lambda task: task.spec.resources.cpu_shares or 1024,
     ),
     (
@@ -293,12 +319,14 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
 def _machines(figures: Figures) -> Iterator[Metric]:
     """Yield node metrics under the names of cAdvisor and the node exporter. `node_meta` maps ids to names."""
     labels = ("node_id", "node_name")
-    cores = GaugeMetricFamily("machine_cpu_cores", "Processors", labels=labels)
-    memory = GaugeMetricFamily("machine_memory_bytes", "Memory", labels=labels)
-    meta = GaugeMetricFamily("node_meta", "The cluster's nodes", labels=labels)
+    cores = GaugeMetricFamily("machine_cpu_cores", "Number of CPU cores of the node", labels=labels)
+    memory = GaugeMetricFamily("machine_memory_bytes", "Total memory of the node, in bytes", labels=labels)
+    meta = GaugeMetricFamily(
+        "node_meta", "Always 1; the labels map each node's id to its name", labels=labels
+    )
     uname = GaugeMetricFamily(
         "node_uname_info",
-        "Kernel information of each node",
+        "Always 1; the labels describe each node's kernel",
         labels=("nodename", "release", "machine", "sysname", *labels),
     )
     for node in figures.nodes:
@@ -313,10 +341,16 @@ def _machines(figures: Figures) -> Iterator[Metric]:
 def _health_checks(figures: Figures) -> Iterator[Metric]:
     """Yield health check counters under dockerd's names."""
     checks = sum(use.probes for use in figures.stats)
-    yield CounterMetricFamily("engine_daemon_health_checks", "Health checks of running containers", checks)
+    yield CounterMetricFamily(
+        "engine_daemon_health_checks",
+        "Number of health checks run on the currently running containers",
+        checks,
+    )
     failed = sum(use.failed_probes for use in figures.stats)
     yield CounterMetricFamily(
-        "engine_daemon_health_checks_failed", "Failed health checks of running containers", failed
+        "engine_daemon_health_checks_failed",
+        "Number of failed health checks of the currently running containers",
+        failed,
     )
 
 

@@ -18,7 +18,7 @@ KEPT = 2_000
 
 
 class _Answers:
-    """The cached responses of one revision."""
+    """The cached responses that are valid for one revision of the manager's state."""
 
     def __init__(self) -> None:
         self._revision = 0
@@ -43,7 +43,8 @@ def _length(answer: ListResponse) -> int:
 
 
 class RememberingStub(Stub):
-    """A stub that fetches an object or a list only once per user and revision."""
+    """A gRPC stub that caches responses: it fetches an object or a list only once per user and revision of the
+    manager's state."""
 
     def __init__(self, target: str, revision: SharedRevision, timeout: float = 30.0) -> None:
         super().__init__(channel(target), timeout)

@@ -13,7 +13,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
 Known = dict[str, EventMessage]
-"""The last event of each object."""
+"""The most recent event of each object, by which a resumed stream detects missed changes."""
 
 
 async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGenerator[EventMessage]:
@@ -49,7 +49,7 @@ async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGe
 
 
 def missed(before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]) -> Iterator[EventMessage]:
-    """Yield the events that lead from one snapshot of the objects to the next."""
+    """Compare two snapshots of the objects, and yield the events for the changes between them."""
     for id, event in now.items():
         if id not in before:
             yield replace(event, action="create")

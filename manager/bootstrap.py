@@ -34,7 +34,7 @@ from pyswarm.transport import pki, wire
 
 RECORDS = Path("manager/bootstrap.sealed")
 NEW_ROOT = Path("manager/new-root.pem")
-"""Below the run directory: a new root CA and its key, waiting to be written to the store."""
+"""The file, in the run directory, that holds a new root CA and its key until they are written to the store."""
 
 
 def prepare(
@@ -124,9 +124,9 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
 
 
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
-    """Create a new root CA and a certificate for this manager if its current one is no longer trusted: the root has
-    expired or cannot sign, or the certificate has expired. The root's key stays on the tmpfs until the manager starts
-    alone and writes it to the store (`take_root`). Raises Fatal if the node's key is locked."""
+    """Create a new root CA and a certificate for this manager if its current certificate is no longer trusted: the root
+    has expired or cannot sign, or the certificate has expired. The root's key stays on the tmpfs until the manager
+    starts as the only manager and writes it to the store (`take_root`). Raises Fatal if the node's key is locked."""
     begun = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
     if not begun.exists() and not tls_check.refusal(own, config.cert("ca.pem")):
@@ -151,7 +151,9 @@ async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: C
     cert, marker, key = text.partition(b"-----BEGIN PRIVATE")
     cluster = (await store.list("cluster")).objects[0]
     node = await store.get("node", config.node_id)
-    assert isinstance(cluster, Cluster) and isinstance(node, Node), "this manager was one before"
+    assert isinstance(cluster, Cluster) and isinstance(node, Node), (
+        "the store of an existing manager has a cluster record and a node record"
+    )
     ca = replace(
         cluster.root_ca, cert=cert.decode(), key=sealer.seal(marker + key), rotation=None, revoked=()
     )
@@ -164,7 +166,8 @@ async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: C
 
 
 def is_first(state: Path) -> bool:
-    """Return whether this manager still has to write the cluster's initial records."""
+    """Return whether this is the first manager of a new cluster and it has not yet written the initial records to the
+    store."""
     return (state / RECORDS).exists()
 
 

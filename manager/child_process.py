@@ -1,4 +1,4 @@
-"""Runs a short-lived program for the leader, with limits on its time and output."""
+"""Runs a short-lived subprocess on the leader, with limits on its run time and output size."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pyswarm.concurrency import both
 
 KEPT_ERRORS = 4096
-"""The most bytes that are kept of the end of a program's standard error."""
+"""The number of bytes kept from the end of a subprocess's standard error."""
 
 
 class TooMuchOutput(Exception):
@@ -34,8 +34,9 @@ async def run(
     environment: Mapping[str, str] | None = None,
     most: int = 1 << 20,
 ) -> Finished:
-    """Run the command to its end. Raises TimeoutError, or TooMuchOutput past `most` bytes. The program and its children
-    are killed then, and when the caller is cancelled; the program also when the manager dies."""
+    """Run the command and wait for it to exit. Raises TimeoutError after `timeout`, or TooMuchOutput if it writes more
+    than `most` bytes. In both cases, and when the caller is cancelled, the process and its children are killed. The
+    process is also killed if the manager dies."""
     process = await asyncio.create_subprocess_exec(
         *("setpriv", "--pdeathsig", "KILL", *command),
         stdin=asyncio.subprocess.PIPE,

@@ -32,22 +32,23 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MAX_CHANGES = 2_000
-"""The most objects per transaction. A larger round is committed in parts of this size, requests first."""
+"""The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
+with the users' requests first."""
 LOST_MEANWHILE = "this manager lost leadership while the write was in progress: check whether it was applied"
 SHORT_ROUND, LONGEST_BREATH = 0.005, 0.2
-"""Seconds. A round that blocks the process for longer than the first value is followed by a pause of the same length,
-up to the second value. This leaves time for heartbeats, the leader's lease and client streams, and lets new requests
-share the next round."""
+"""Two durations in seconds. If an iteration of the control loop blocks the process for longer than the first, the loop
+then pauses for as long as it blocked, but at most for the second. This leaves time for heartbeats, the leader's lease
+and client streams, and lets new requests share the next iteration."""
 RELOAD_PAUSE = 0.2
 """Seconds between attempts to reach an unresponsive store."""
 UNSETTLED_PAUSE = 0.1
-"""Seconds before the next round if the reconcilers did not converge in the last one."""
+"""Seconds before the control loop's next iteration if the reconcilers still had work left after the last one."""
 LONGEST_WAIT = 10.0
 """The longest sleep in seconds, so that changes of the system clock are noticed."""
 STANDSTILL = 1.0
 """The largest backward clock step, in seconds, that is handled by waiting for the clock to catch up."""
 MAX_ATTEMPTS = 5
-"""How many times a request is tried after a stale write before it fails."""
+"""How many times a request is tried, when its write conflicts with a concurrent change, before it fails."""
 
 
 Mutation = Callable[[Transaction], T]
@@ -65,7 +66,8 @@ class _Request(Generic[T]):
 
 
 class Controller:
-    """The leader's control loop for one store. `run` exits with Deposed, or when it is cancelled."""
+    """The leader's control loop for one store. `run` continues until it is cancelled, or raises Deposed when this
+    manager loses leadership."""
 
     def __init__(
         self,
@@ -79,16 +81,16 @@ class Controller:
         one_member: Callable[[], bool] = bool,
         publish: Callable[[int], None] = lambda revision: None,
     ) -> None:
-        """`confirm` verifies that the fence still holds (`Leadership.confirm`). `set_forward` extends pending waits
-        after the clock jumped forward by some seconds. `publish` receives the revision for which `read_latest` can
-        answer from memory, or 0 while it cannot."""
+        """Create the control loop. `confirm` verifies that this manager is still the leader (`Leadership.confirm`).
+        `set_forward` extends pending waits after the clock jumped forward by some seconds. `publish` is called with the
+        store revision for which `read_latest` can answer from memory, or with 0 while it cannot."""
         self._store = store
         self.state = state
         self._clock = clock
         self._fence = fence
         self._confirm = confirm
         self._one_member = one_member
-        """`Leadership.one_member`"""
+        """See `Leadership.one_member`."""
         self._publish = publish
         self._planner = Planner(state, reconcilers)
         self._inbox: deque[_Request[Any]] = deque()
@@ -100,26 +102,27 @@ class Controller:
         self._closed = False
         self._reload_needed = True
         self._singly = 0
-        """The number of upcoming rounds that take one request each, because a batch was too large."""
+        """The number of upcoming loop iterations that handle only one request each, because a batch of requests was too
+        large for one transaction."""
         self._stale_in_a_row = 0
         self._busy = 0.0
-        """Seconds for which the current round has blocked the event loop."""
+        """Seconds for which the control loop's current iteration has blocked the event loop."""
         self._set_forward = set_forward
         self._latest, self._looked = 0.0, 0.0
         """The time of the last round, on the wall clock and on the monotonic clock."""
         self._left_out = 0.0
-        """Seconds by which the clock has jumped forward since the last committed round."""
+        """Seconds by which the system clock has jumped forward since the last commit."""
         self._written: dict[tuple[Kind, str], Object] = {}
         """The changes that the current round (iteration of the control loop) has committed so far."""
         self._asked_by: dict[tuple[Kind, str], str] = {}
-        """The user who requested each change of the current round."""
+        """The user who requested each change in the control loop's current iteration."""
         self.loaded = asyncio.Event()
         """Set once the state was read from the store for the first time."""
 
     async def read(self, question: Callable[[View], T]) -> T:
-        """Return `question` applied to the committed state. The call waits while a round is uncommitted or a commit's
-        outcome is unknown, because the view then differs from the store. Raises Deposed once this manager is no longer
-        the leader."""
+        """Call the function `question` with the committed cluster state, and return its result. Waits while changes are
+        uncommitted or a commit's outcome is unknown, because the in-memory state then differs from the store. Raises
+        Deposed once this manager is no longer the leader."""
         while (self._in_round or self._reload_needed) and not self._closed:
             await self._settled.wait()
         if self._closed:
@@ -135,7 +138,8 @@ class Controller:
         return answer
 
     async def until(self, condition: Callable[[View], bool]) -> None:
-        """Wait until the committed state meets `condition`, which is checked after each round. Raises Deposed."""
+        """Wait until the committed state meets `condition`, which is checked after each iteration of the control loop.
+        Raises Deposed."""
         while not await self.read(condition):
             await self._settled.wait()
 
@@ -149,9 +153,9 @@ class Controller:
         self._observers.remove(observer)
 
     async def submit(self, mutation: Mutation[T]) -> T:
-        """Run `mutation` in the control loop's next round, and return its result once it is committed. Raises the error
-        of the mutation or the commit, or Deposed once this manager is no longer the leader. A mutation may be run again
-        if its round fails."""
+        """Run the function `mutation` in the control loop's next transaction, and return its result once that is
+        committed. Raises the error of the mutation or the commit, or Deposed once this manager is no longer the leader.
+        The function may be run again if the transaction fails."""
         if self._closed:
             raise Deposed(NOT_LEADING)
         request: _Request[T] = _Request(mutation, asyncio.get_running_loop().create_future())
@@ -181,7 +185,7 @@ class Controller:
                 _fail(request, Deposed(NOT_LEADING))
 
     async def _exclusively(self, work: Coroutine[None, None, None]) -> None:
-        """Block reads while `work` has uncommitted changes on the state."""
+        """Run `work`, and block all reads meanwhile, because it leaves uncommitted changes in the in-memory state."""
         self._in_round = True
         self._publish(0)
         try:
@@ -253,8 +257,9 @@ class Controller:
         self._succeeded(accepted)
 
     def _time(self) -> float:
-        """Return the time for this round, which never decreases unless the clock was set back. In that case everything
-        is reconciled again, because timers and stored timestamps are now in the future."""
+        """Return the time for this iteration of the control loop, which never decreases unless the system clock was set
+        back. In that case every object is reconciled again, because timers and stored timestamps are now in the
+        future."""
         now, running = self._clock.now(), self._clock.monotonic()
         gone = now - self._latest
         if gone < -STANDSTILL:
@@ -275,7 +280,8 @@ class Controller:
             self._planner.note(transaction.changes)
 
     def _accept(self, accepted: list[_Request[Any]], now: float) -> None:
-        """Stage as many waiting requests as fit in one transaction. The rest wait for the next round."""
+        """Stage as many waiting requests as fit in one transaction. The rest wait for the control loop's next
+        iteration."""
         most = 1 if self._singly else len(self._inbox)
         self._singly = max(0, self._singly - 1)
         while self._inbox and len(accepted) < most and self.state.staging < MAX_CHANGES:
@@ -289,7 +295,8 @@ class Controller:
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
-        """Roll back the uncommitted part of a round. If any part was committed, it includes the requests' changes."""
+        """Roll back the uncommitted changes after a commit failed. If the changes were split into several transactions
+        and the first was committed, the requests have succeeded, because it holds their changes."""
         self.state.rollback()
         self._reload_needed = True
         log.warning("could not commit the control loop's changes to the store: %s", error)
@@ -303,7 +310,12 @@ class Controller:
             self._inbox.extendleft(reversed(accepted))
         elif isinstance(error, CommitTooLarge):
             for request in accepted:
-                _fail(request, Invalid(f"the request is too large for one transaction, split it: {error}"))
+                _fail(
+                    request,
+                    Invalid(
+                        f"the request is too large for one transaction, split it into smaller requests: {error}"
+                    ),
+                )
             if not accepted:
                 raise error
         else:
@@ -317,7 +329,10 @@ class Controller:
             if request.attempts < MAX_ATTEMPTS:
                 self._inbox.appendleft(request)
             else:
-                _fail(request, Conflict(f"the objects keep being changed concurrently: {error}"))
+                _fail(
+                    request,
+                    Conflict(f"the request kept conflicting with concurrent changes, try again: {error}"),
+                )
 
     def _stage(self, request: _Request[Any], now: float) -> bool:
         if request.done.done():
@@ -335,7 +350,8 @@ class Controller:
         return True
 
     async def _commit(self, requested: int) -> None:
-        """Commit the staged changes, with the first `requested` rows in a single transaction."""
+        """Commit the staged changes. The first `requested` of them come from users' requests, and are committed
+        together in one transaction."""
         staged = self.state.staged()
         changes = [(index, change) for index, row in enumerate(staged) if (change := _change(*row[2:]))]
         if not changes:
@@ -349,7 +365,8 @@ class Controller:
         self._notify_observers(revision, committed)
 
     async def _write(self, changes: Sequence[Change], whole: int) -> int:
-        """Commit in as few transactions as possible. The first holds at least the first `whole` changes."""
+        """Commit the changes in as few transactions as possible. The first transaction holds at least the first `whole`
+        changes."""
         first = max(whole, MAX_CHANGES)
         starts = [0, *range(first, len(changes), MAX_CHANGES)]
         parts = deque(
@@ -392,7 +409,8 @@ def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
 
 
 def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> Changed | None:
-    """Convert a staged row to the change that observers receive, or None if nothing was written."""
+    """Convert a staged change to the committed change that observers receive. Returns None if nothing was written for
+    it."""
     kind, id, before, after = row
     written = final.get((kind, id))
     if written is None and (after is not None or before is None):
@@ -435,6 +453,6 @@ def _fail(request: _Request[Any], error: Exception) -> None:
 
 
 def _one_manager(view: View) -> bool:
-    """Return whether no other store member can be joining. The leader always records a node as a manager before adding
-    it."""
+    """Return whether the cluster has exactly one manager, so that no other etcd member can be joining. The leader
+    always records a node as a manager before adding it to etcd."""
     return sum("manager" in (n.role, n.spec.role) or n.manager_status is not None for n in view.nodes()) == 1

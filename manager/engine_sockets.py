@@ -43,7 +43,8 @@ class EngineSockets:
         self._locked = locked
         self._inherited = {"revision": revision.descriptor} if revision is not None else {}
         self._listening: dict[str, socket.socket] = {}
-        """Keyed by `local`, `far` (remote) and `metrics`, the names that `engine_api.main` expects."""
+        """The listening sockets, keyed by the names that `engine_api.main` expects: `local`, `far` (remote clients) and
+        `metrics`."""
         self._serving = Background()
 
     async def start(self) -> None:
@@ -76,7 +77,7 @@ class EngineSockets:
 
 
 def link_default_socket(default: Path, own: Path) -> None:
-    """Make Docker's default socket lead to this manager, unless anything else is there."""
+    """Make Docker's default socket path a symlink to this manager's socket, unless the path already exists."""
     with contextlib.suppress(OSError):
         default.symlink_to(own)
 

@@ -13,19 +13,20 @@ from collections.abc import Sequence
 from manager.state import Changed
 
 EVERY = 5_000
-"""Changes between two collections."""
+"""The number of object changes between two garbage collections."""
 THRESHOLDS = (10_000, 20, 1_000_000)
 """The arguments of `gc.set_threshold`: collect the youngest generation often and the oldest never."""
 
 
 class Garbage:
-    """A controller observer that collects and freezes objects periodically."""
+    """Observes the controller's commits, and periodically runs the garbage collector and freezes the surviving objects
+    (`gc.freeze`)."""
 
     def __init__(self) -> None:
         self._changes = 0
 
     def start(self) -> None:
-        """Freeze the state once it is loaded."""
+        """Exclude the cluster state from garbage collection (`gc.freeze`) once it is loaded."""
         gc.set_threshold(*THRESHOLDS)
         gc.collect()
         gc.freeze()

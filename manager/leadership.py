@@ -54,8 +54,8 @@ LEASE = 3.0
 """The minimum seconds for which an unresponsive leader keeps its leadership, which allows for stalls on a busy machine.
 A leader that is really gone loses it sooner (`manager.raft.liveness`)."""
 LONE_LEASE = 30.0
-"""The lease while there is no other manager to take over. It is longer because renewing it is the largest cost of an
-idle manager."""
+"""The duration of the leadership lease while the cluster has only one manager. It is longer than usual, because
+renewing the lease is the largest cost of an idle manager."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,15 +71,15 @@ class LeaderContext:
     excluded_subnets: Sequence[str]
     """The machine's subnets, which networks must not use."""
     proxies: Mapping[str, LeaderProxy]
-    """By service name."""
+    """The `LeaderProxy` of each gRPC service, by service name."""
     membership: Membership
     """The managers' Raft group."""
     docker_socket: Path
     """This manager's socket for Docker clients."""
     may_resign: bool = True
-    """Whether this manager hands leadership to another one when it is itself being removed from the group."""
+    """Whether this manager hands leadership to another manager when it is itself being demoted or removed."""
     publish: Callable[[int], None] = lambda revision: None
-    """See `Controller`."""
+    """Receives the store revision up to which reads can be answered from memory (see `Controller`)."""
 
 
 class ControllerStore:
@@ -103,7 +103,9 @@ class ControllerStore:
             for change in changes:
                 current = tx.view.get(kind_of(change.obj), change.obj.id)
                 if (current.meta.version if current is not None else 0) != change.obj.meta.version:
-                    raise StaleWrite(f"{kind_of(change.obj)} {change.obj.id} was changed meanwhile")
+                    raise StaleWrite(
+                        f"{kind_of(change.obj)} {change.obj.id} was changed meanwhile by another request"
+                    )
                 if isinstance(change, Put):
                     tx.put(change.obj)
                 else:
@@ -114,8 +116,8 @@ class ControllerStore:
 
 
 async def lead(context: LeaderContext, leadership: Leadership) -> bool:
-    """Act as the leader until leadership is lost. Returns True if it was given up so that another manager can remove
-    this one from Raft. Raises any error that made leading impossible."""
+    """Act as the leader until leadership is lost. Returns True if this manager resigned, so that the next leader can
+    remove it from the Raft group. Raises any error that made leading impossible."""
     resigned = False
     meter, proxies = Meter(), dict[str, ProxyReport]()
     deciding = (

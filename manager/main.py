@@ -102,7 +102,7 @@ class Manager:
             "Raft": LeaderProxy("Raft", self._connect),
         }
         self._resigned = False
-        """True from when this manager gives up leadership to be demoted until it is elected again."""
+        """True after this manager has resigned as leader in order to be demoted, until it is elected again."""
         self._raft_version = ""
         self._page: WebUISocket | None = None
 
@@ -186,8 +186,8 @@ class Manager:
                 await server.stop(0.2)
 
     async def _wait_ready(self) -> None:
-        """Wait until the managers have a quorum and this one is a voter. One of several managers continues without a
-        quorum too, so that it can report the problem."""
+        """Wait until the managers have a quorum and this manager is a voting Raft member. In a cluster with several
+        managers, startup also continues without a quorum, so that the manager can report the problem to clients."""
         try:
             await self._etcd.wait_ready()
             await joining.until_voter(self._etcd.config, node_tls(self._config))
@@ -197,7 +197,8 @@ class Manager:
             log.warning("%s", error)
 
     async def _keep_place(self) -> None:
-        """Raise MemberRemoved once this manager was removed from Raft, in case its etcd is never notified."""
+        """Keep checking that this manager is still a Raft member, and raise MemberRemoved if not. Its own etcd may
+        never be notified of the removal."""
         config = self._config
         await joining.watch_place(
             self._etcd.config, lambda: node_tls(config), ask(config), lambda: has_others(config)
@@ -231,7 +232,9 @@ class Manager:
         if not peer.serial or peer.serial not in self._revoked:
             return peer
         if peer.forwarded:
-            raise Unavailable("the node that received the request is no longer a manager: use another one")
+            raise Unavailable(
+                "the node that received the request is no longer a manager: send the request to another manager"
+            )
         return replace(peer, role="worker") if peer.role == "manager" else peer
 
     def _listen(self, server: grpc.aio.Server, port: int, *, mutual: bool) -> None:
@@ -273,8 +276,8 @@ class Manager:
                 proxy.leader_is(leader if leader != self._address else None)
 
     async def _follow_cluster(self) -> None:
-        """Apply changes of the cluster record: reject revoked certificates here and in etcd, and lock this manager's
-        keys if autolock is on."""
+        """Watch the cluster record and apply its changes: reject revoked certificates in this manager and in etcd, and
+        encrypt this manager's keys if autolock is on."""
         while True:
             try:
                 listing = await self._store.list("cluster")
@@ -319,7 +322,7 @@ class Manager:
 
     async def _restart_etcd(self) -> None:
         """Restart etcd so that it reloads the trusted roots. Managers restart one at a time, when all are up, to keep
-        the quorum; without a quorum to keep, the restart is immediate."""
+        the quorum; if there is no quorum to keep, etcd is restarted immediately."""
         if not others(self._config) or not await self._store.client.follows(self._etcd.config.local_endpoint):
             await self._etcd.restart()
             return
@@ -425,7 +428,7 @@ def main() -> int:
 def _run(config: NodeConfig) -> None:
     tmpfs.ensure(config.run)
     if supervisor.hold(config.run / "manager.lock") is None:
-        raise Fatal(f"another manager is already running on {config.state}")
+        raise Fatal(f"another manager is already running on {config.state}: stop it first")
     if config.role != "manager":
         raise Fatal("this node is not a manager: use `pyswarm node promote` to make it one")
     raise_file_limit()

@@ -1,5 +1,5 @@
-"""Plans one round of the control loop: the changes that requests stage, and the changes and timers that reconcilers
-add. Pure."""
+"""Plans one iteration (round) of the leader's control loop: the changes that requests stage, and the changes and timers
+that the reconcilers add. Does no I/O."""
 
 from __future__ import annotations
 
@@ -18,12 +18,13 @@ MAX_SWEEPS = 20
 
 
 UNCOMMITTED = -1
-"""The `meta.version` of a committed object that a request in this round has changed. It equals no version that a client
-has read, so a second request based on the old version is rejected."""
+"""The placeholder `meta.version` of an object that a request has changed but that is not committed yet. It equals no
+version that a client has read, so a second request based on the old version is rejected."""
 
 
 class Transaction:
-    """A mutation's writes, which are staged on the state immediately and committed with its round."""
+    """The writes of one request. They are applied to the in-memory state immediately, and committed to the store at the
+    end of the control loop's iteration."""
 
     def __init__(self, state: State, now: float) -> None:
         self._state = state
@@ -50,7 +51,8 @@ class Transaction:
             self.changes.append(changed)
 
     def undo(self, keep: int = 0) -> None:
-        """Undo only this mutation's staged changes, except the first `keep`."""
+        """Undo the changes that this transaction has staged, except the first `keep`. Other transactions' changes are
+        not affected."""
         for changed in reversed(self.changes[keep:]):
             self._state.stage(kind_of(changed.obj), changed.obj.id, changed.before)
         del self.changes[keep:]
@@ -81,8 +83,8 @@ class Timers:
         self._at: dict[tuple[int, Key], float] = {}
 
     def replace(self, index: int, asked: Iterable[Key], plan: Plan) -> None:
-        """Update the timers from a plan. A key that was planned and has no `wake` entry loses its timer. A key that was
-        not planned keeps its timer if that is earlier."""
+        """Update one reconciler's timers from its plan. A work key that was reconciled and has no `wake` entry loses
+        its timer. A key that was not reconciled keeps its timer if that is earlier than the plan's."""
         answered = set(asked)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
@@ -127,13 +129,13 @@ class Planner:
         self._pending: list[set[Key]] = [set() for _ in reconcilers]
 
     def everything(self) -> None:
-        """Queue every key of every reconciler, when a leader starts or the state was reloaded."""
+        """Queue all objects for every reconciler. This is done when a leader starts or the state was reloaded."""
         self.timers.clear()
         for index, reconciler in enumerate(self._reconcilers):
             self._pending[index] = set(reconciler.everything(self._state.view))
 
     def note(self, changes: Iterable[Changed]) -> None:
-        """Queue the keys that these changes affect."""
+        """Queue, for each reconciler, the work keys that these changes affect."""
         for changed in changes:
             for index, reconciler in enumerate(self._reconcilers):
                 self._pending[index].update(reconciler.keys(changed, self._state.view))
@@ -144,17 +146,19 @@ class Planner:
 
     @property
     def idle(self) -> bool:
-        """Whether no reconciler has queued keys."""
+        """Return whether no reconciler has queued work."""
         return not any(self._pending)
 
     def sweep(self, now: float) -> None:
-        """Run the reconcilers in order until none has queued keys, at most MAX_SWEEPS times."""
+        """Run the reconcilers in order until none has queued work, at most MAX_SWEEPS times."""
         for _ in range(MAX_SWEEPS):
             if self.idle:
                 return
             for index, reconciler in enumerate(self._reconcilers):
                 self._ask(index, reconciler, now)
-        log.warning("the reconcilers have not converged after %d iterations", MAX_SWEEPS)
+        log.warning(
+            "the reconcilers still have work left after %d iterations; continuing after a pause", MAX_SWEEPS
+        )
 
     def _ask(self, index: int, reconciler: Reconciler, now: float) -> None:
         keys, self._pending[index] = sorted(self._pending[index]), set()

@@ -32,7 +32,9 @@ async def serve(
     while True:
         await _wait_for_client(sockets)
         if await _run(module, arguments, descriptors):
-            log.error("%s has failed: the next client starts it again", module)
+            log.error(
+                "the server process %s has failed: it is started again when the next client connects", module
+            )
             await asyncio.sleep(PAUSE)
 
 

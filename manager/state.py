@@ -1,8 +1,8 @@
 """The cluster's objects in memory, with indexes, and the interface for reconcilers.
 
 `State` holds the objects and updates its indexes incrementally, so a change never needs a scan. A reconciler reads a
-`View` (the state plus what earlier reconcilers planned in the same round), receives `keys` (affected by a change, or
-due by a timer), and returns a `Plan`."""
+`View` (the state plus what earlier reconcilers planned in the same iteration of the control loop), receives work keys
+(for objects affected by a change, or due by a timer), and returns a `Plan`."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Changed:
     before: Object | None
     after: Object | None
     by: str = ""
-    """The user who requested it, or "" for the managers' own changes."""
+    """The user who requested the change, or "" for the managers' own changes."""
 
     @property
     def obj(self) -> Object:
@@ -235,7 +235,7 @@ class View:
         return self._tables.tasks_by_node.get(node_id)
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
-        """Return all tasks, live or finished, in the same slot (see `slot_key`)."""
+        """Return all tasks, live or finished, that belong to the same slot (replica) as this task. See `slot_key`."""
         return self._tables.tasks_by_slot.get(slot_key(task))
 
     def tasks_in_slot(self, key: str) -> list[Task]:
@@ -314,20 +314,21 @@ class Reconciler(Protocol):
     be rebuilt from the view at any time."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
-        """Return the keys that `change` affects. Called for every change, including this reconciler's own."""
+        """Return the work keys that must be reconciled because of `change`. Called for every change, including this
+        reconciler's own."""
         ...
 
     def everything(self, view: View) -> Iterable[Key]:
-        """Return all keys. Called when a leader starts."""
+        """Return the work keys of everything that this reconciler manages. Called when a manager becomes the leader."""
         ...
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
-        """Plan the changes for `keys` (sorted by the caller) at Unix time `now`."""
+        """Plan the changes for these work keys (sorted by the caller) at Unix time `now`."""
         ...
 
 
 class State:
-    """The committed objects, with a staging area on top for one round.
+    """The cluster's committed objects, with a staging area on top for the changes of one transaction.
 
     Staged changes are immediately visible through `view`. `rollback` undoes them if the commit fails, and `settle`
     keeps them with their new revision."""
@@ -346,7 +347,8 @@ class State:
         self.revision = revision
 
     def stage(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
-        """Stage `after` (None deletes the object), and remember the committed value for a rollback."""
+        """Stage a change that replaces the object with `after` (None deletes it), and remember the committed value for
+        a rollback."""
         changed = self._tables.replace(kind, id, after)
         if changed is not None:
             self._undo.setdefault((kind, id), changed.before)

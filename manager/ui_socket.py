@@ -19,7 +19,7 @@ AGAIN = 10.0
 """Seconds before retrying an address that another program uses."""
 
 Settings = tuple[str, str, bytes]
-"""The address, the certificate and the encrypted key."""
+"""The web UI's settings: (listen address, certificate, encrypted private key)."""
 
 
 class WebUISocket:
@@ -34,7 +34,7 @@ class WebUISocket:
         self._changed = asyncio.Event()
 
     def follow(self, spec: ClusterSpec) -> None:
-        """Apply the cluster's settings."""
+        """Apply the web UI's address and certificate from the cluster's settings."""
         wanted = (spec.ui_addr, spec.ui_cert, spec.ui_key)
         if wanted != self._wanted:
             self._wanted = wanted

@@ -163,7 +163,7 @@ class Client:
         stub: Stub | LocalStub | None = None,
     ) -> None:
         """If `stub` is given, it carries the calls instead of a new channel."""
-        # `LocalStub` supports only simple calls, and a caller that passes one makes no others.
+        # `LocalStub` supports only unary calls; a caller that passes one must not open streams.
         self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
         self.target = target
         self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
@@ -171,7 +171,8 @@ class Client:
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
         """Connect through the manager's Unix socket. Raises Unavailable if there is none, and PermissionDenied if this
-        user cannot access it. `at_once` makes simple calls without an event loop (see `sync_grpc`)."""
+        user cannot access it. With `at_once`, unary calls are made synchronously, without an event loop (see
+        `sync_grpc`)."""
         try:
             there = socket.exists()
         except PermissionError:
@@ -208,8 +209,9 @@ class Client:
         await self._stub.close()
 
     def speaking_for(self, caller: Peer) -> Self:
-        """Return a client on the same connection that acts for `caller`, a user of one of the manager's own processes.
-        Closing this client closes it too."""
+        """Return a client on the same connection whose calls are made on behalf of `caller`. The manager's own
+        processes (web UI, Engine API) use this to act for their users. Closing this client closes the returned one
+        too."""
         other = copy(self)
         other._stub = self._stub.speaking_for(caller)
         return other
@@ -233,7 +235,8 @@ class Client:
     async def page(
         self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = "", *, counted: bool = False
     ) -> ListResponse:
-        """Return one page of that list: the first, or the one that a previous page's `next` points to."""
+        """Return one page of a kind's objects. `after` is "" for the first page, or the previous page's `next`
+        cursor."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
         return await self._stub.unary("Control.List", request)
@@ -339,7 +342,8 @@ class Client:
         return await self._write_over(service, request, "spec", "previous_spec")
 
     async def promote(self, service: Service) -> Service:
-        """End the canary phase of an update, which then continues. Raises Invalid if it is not in one."""
+        """Promote a service's canary, so that its update continues with all tasks. Raises Invalid if the update is not
+        in its canary phase."""
         request = UpdateRequest(kind="service", id=service.id, promote=True)
         return await self._write_over(service, request, "spec")
 
@@ -355,9 +359,9 @@ class Client:
         return await self._write_over(volume, request, "node_id", "move")
 
     async def _write_over(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
-        """Write the request, raising Conflict only if one of the `decisive` fields has changed since `read`. An
-        object's version also grows with status changes, such as a node's health, an update's progress or a volume's
-        copies."""
+        """Send an update request, and raise Conflict only if one of the object's `decisive` fields has changed since it
+        was `read`. Other changes are retried, because an object's version also grows with status changes, such as a
+        node's health, an update's progress or a volume's replicas."""
 
         def over(now: ObjectT) -> UpdateRequest:
             same = all(getattr(now, name) == getattr(read, name) for name in decisive)
@@ -386,10 +390,10 @@ class Client:
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
-        """Restore a backup on the node or the volume's home, with its consistency group unless `only`. `Volume.move`
-        shows the progress."""
+        """Start restoring a volume from a backup, on `node` or else on the volume's home node. The other volumes of its
+        consistency group are restored too, unless `only` is set. `Volume.move` shows the progress."""
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
-            raise Invalid("no backup specified: give its id, or latest")
+            raise Invalid("no backup specified: give a backup id, or `latest`")
         request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
@@ -414,16 +418,18 @@ class Client:
         return {**counted, **{each.name: each.services for each in answer.stacks}}
 
     async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
-        """Return a stack's history, oldest first, or the newest revision of every stack."""
+        """Return a stack's revisions, oldest first. Without a stack name, return the newest revision of every stack."""
         return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).revisions
 
     async def revision(self, stack: str, number: int = 0, *, secrets: bool = False) -> GetRevisionResponse:
-        """Return a revision with its content, or for 0 what runs now. See GetRevisionRequest."""
+        """Return one revision of a stack with its content. The number 0 returns the currently deployed state. See
+        GetRevisionRequest."""
         request = GetRevisionRequest(stack=stack, number=number, secrets=secrets)
         return await self._stub.unary("Control.GetRevision", request)
 
     async def rollback_stack(self, stack: str, number: int = 0, *, dry_run: bool = False) -> DeployResponse:
-        """Restore a revision, by default the last one that worked, as a new revision."""
+        """Roll a stack back to a revision, by default the last successful one. The rollback is recorded as a new
+        revision."""
         request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run)
         return await self._stub.unary("Control.RollbackStack", request, timeout=300)
 
@@ -482,7 +488,7 @@ class Client:
     # ------------------------------------------------------------------------------ domains
 
     async def domains(self) -> tuple[Domain, ...]:
-        """Return the status of every route."""
+        """Return the status of every domain route that the services declare."""
         return (await self._stub.unary("Control.Domains", Empty())).domains
 
     async def domain_ca(self) -> str:
@@ -506,7 +512,7 @@ class Client:
         await self._stub.unary("Control.RemoveChannel", ChannelRequest(name=name))
 
     async def test_channel(self, name: str) -> None:
-        """Have the leader send a test message. Raises an error if the channel does not take it."""
+        """Have the leader send a test message to a notification channel. Raises an error if the delivery fails."""
         await self._stub.unary("Control.TestChannel", ChannelRequest(name=name), timeout=90)
 
     # ------------------------------------------------------------------------------ people
@@ -522,7 +528,8 @@ class Client:
         await self._stub.unary("Control.RemoveUser", RemoveUserRequest(name=name))
 
     async def set_password(self, password: str, *, name: str = "", current: str = "") -> None:
-        """See SetPasswordRequest."""
+        """Set the password of the user `name`, or of the caller. `current` is required unless the caller is an
+        administrator. See SetPasswordRequest."""
         request = SetPasswordRequest(name=name, password=password, current=current)
         await self._stub.unary("Control.SetPassword", request)
 
@@ -580,7 +587,7 @@ class Client:
     def logs(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
         """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
         MiB."""
-        from pyswarm.logs.batches import unpacked  # it needs what most commands do without
+        from pyswarm.logs.batches import unpacked  # imported lazily: most commands do not need it
 
         return whole_lines(unpacked(self.log_batches(request)))
 
@@ -604,7 +611,8 @@ QUIET = 1.0
 
 
 REPLAY = 10.0
-"""The same limit when the end of the replay is marked, in case the manager is too old to send the mark."""
+"""The value that replaces `QUIET` when the manager was asked to mark the end of the replay. It applies only if the
+manager is too old to send the mark."""
 
 
 async def ending(
@@ -616,8 +624,11 @@ async def ending(
     marked: bool = False,
     on_replayed: Callable[[], object] | None = None,
 ) -> AsyncGenerator[EventMessage]:
-    """Yield events until the time `end` (Unix seconds; 0 for never). With `past`, wait for past events first: until the
-    stream marks their end if it is `marked`, and otherwise until it goes quiet. `on_replayed` is called at the mark."""
+    """Yield events until the time `end` (Unix seconds; 0 for never).
+
+    With `past`, the replay of past events is read completely even if `end` has passed. If `marked`, the replay ends at
+    the manager's `replayed` event, and `on_replayed` is called; otherwise it ends when no event arrives for a
+    moment."""
     import asyncio
 
     quiet = 0.0 if not past else REPLAY if marked else QUIET
@@ -642,8 +653,8 @@ LONGEST_LINE = 1 << 20
 
 
 async def whole_lines(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
-    """Reassemble lines from the fragments that a container's monitor logs, one per read. A line gets the timestamp of
-    its first fragment."""
+    """Reassemble log lines from fragments, because a container's output is logged in the pieces in which it was read. A
+    line gets the timestamp of its first fragment."""
     pieces: dict[tuple[str, str], LogMessage] = {}
     async for message in messages:
         if message.warning:

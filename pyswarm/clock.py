@@ -44,8 +44,8 @@ class SystemClock:
 
 
 def in_step(period: float) -> float:
-    """Return the seconds until the next tick of `period`, aligned across all daemons of a machine so that an idle
-    machine wakes once for all of them. The result is at least a fifth of the period."""
+    """Return the seconds until the next multiple of `period`. All daemons on a machine use the same ticks, so that an
+    idle machine wakes once for all of them. The result is at least a fifth of the period."""
     left = period - time.monotonic() % period
     return left if left > period / 5 else left + period
 

@@ -38,8 +38,8 @@ def run_concurrently(
 @overload
 def run_concurrently(*works: Awaitable[A]) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
 def run_concurrently(*works: Awaitable[Any]) -> Any:
-    """Run `works` concurrently with the block. On exit, unfinished ones are cancelled and all are awaited. A failure is
-    not propagated: check the future to see how one ended."""
+    """Run the awaitables in `works` concurrently with the `async with` block. On exit, unfinished ones are cancelled
+    and all are awaited. A failure is not propagated: check each future to see how it ended."""
     return _run_concurrently(works)
 
 
@@ -55,7 +55,7 @@ async def _run_concurrently(
 
 
 async def end(*works: asyncio.Future[Any] | None) -> None:
-    """Cancel the works that are still running, and wait until all have finished."""
+    """Cancel the futures that are still running, and wait until all have finished."""
     running = [work for work in works if work is not None]
     for each in running:
         each.cancel()
@@ -72,12 +72,12 @@ async def run_isolated(work: Awaitable[A]) -> A:
 
 
 async def until_first(*futures: asyncio.Future[Any], timeout: float | None = None) -> None:
-    """Wait until one of the futures is done, in any way, or for `timeout` seconds."""
+    """Wait until one of the futures has finished, failed or been cancelled, but at most `timeout` seconds."""
     await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
 
 
 async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | None:
-    """Return the result of `work`, or None if one of the others finishes first."""
+    """Return the result of `work`, or None if one of the other awaitables finishes first."""
     async with run_concurrently(work, *others) as futures:
         await until_first(*futures)
         own: asyncio.Future[Any] = futures[0]
@@ -85,8 +85,8 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
 
 
 async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
-    """Return whether `wait` finished in time; None waits forever. Python 3.11's wait_for may swallow a cancellation,
-    which this does not."""
+    """Wait for `wait` for at most `seconds` (None: forever), and return whether it finished in time. Unlike Python
+    3.11's `wait_for`, this never swallows a cancellation."""
     try:
         async with asyncio.timeout(seconds):
             await wait
@@ -176,7 +176,7 @@ async def ending(process: asyncio.subprocess.Process) -> AsyncGenerator[asyncio.
 
 
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
-    """Run two works concurrently and return both results. If one fails, the other is cancelled and awaited."""
+    """Run two awaitables concurrently and return both results. If one fails, the other is cancelled and awaited."""
     async with run_concurrently(first, second) as futures:
         return await asyncio.gather(*futures)
 
@@ -196,7 +196,8 @@ async def unbroken(work: Awaitable[A]) -> A:
 async def until_cut(
     stream: AsyncGenerator[A, None], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
 ) -> AsyncGenerator[A, None]:
-    """Yield the stream's messages. Its pump task is in `cutting` meanwhile; cancelling that task raises `reason()`."""
+    """Yield the stream's messages in a way that other code can interrupt. The task that reads the stream is in the set
+    `cutting` while it runs; cancelling that task makes this generator raise `reason()`."""
     held: deque[A] = deque()
     arrived, room = asyncio.Event(), asyncio.Event()
 
@@ -273,6 +274,6 @@ async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
             yield end.partial
 
 
-# Names from earlier releases.
+# Aliases for the names that earlier releases used.
 beside = run_concurrently
 apart = run_isolated

@@ -14,7 +14,7 @@ class PyswarmError(Exception):
 
 
 class Invalid(PyswarmError):
-    """The request or file is wrong; the same request will fail again. Correct it."""
+    """The request or file is invalid, and will fail again until the caller corrects it."""
 
 
 FieldPath = tuple[str | int, ...]
@@ -61,7 +61,8 @@ class NoSuchFile(NotFound):
 
 
 class Conflict(PyswarmError):
-    """The object exists already, is in use, or was changed since it was read. Read again, then decide."""
+    """The object exists already, is in use, or was changed since it was read. The caller should read it again before
+    retrying."""
 
 
 class AlreadyExists(Conflict):
@@ -125,9 +126,10 @@ class MissingProgram(Fatal):
 
 
 _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
-"""The classes that every release knows. Older releases treat any other name as a plain `PyswarmError`."""
+"""The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
+`PyswarmError`."""
 _KINDS = (NoSuchFile, AlreadyExists, InUse)
-"""Newer subclasses. Their name travels in a separate field, which older releases ignore."""
+"""The error subclasses that were added later. Their name is sent in a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
     "MissingProgram": Fatal
 }
@@ -153,14 +155,18 @@ CANCELLED, DEADLINE_EXCEEDED, UNIMPLEMENTED, UNAVAILABLE, UNAUTHENTICATED = 1, 4
 
 
 def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmError:
-    """Return the error for a failed call: the one that the server raised (`name`, `kind`), or else gRPC's own."""
+    """Convert the status of a failed gRPC call to an error: the class that the server raised (given by `name` and
+    `kind`), or else one that matches gRPC's status code."""
     if name:
         return named(name, text, kind)
     if code == DEADLINE_EXCEEDED:
-        return Unavailable("the request timed out: the other side is overloaded or unreachable, try again")
+        return Unavailable(
+            "the request timed out: the manager or node is overloaded or unreachable, try again"
+        )
     if code == UNIMPLEMENTED:
         return PyswarmError(
-            f"the other side does not know this request ({text}): run `pyswarm upgrade` first"
+            f"the manager or node does not know this request ({text}), because it runs an older version: run "
+            "`pyswarm upgrade` first"
         )
     if code in (UNAVAILABLE, CANCELLED):
         return Unavailable(text)

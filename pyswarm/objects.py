@@ -58,7 +58,7 @@ class NodeState(IntEnum):
     DOWN = 1
     READY = 2
     DISCONNECTED = 3
-    """Its machine is shutting down."""
+    """The node's machine is shutting down."""
 
 
 def terminal(state: TaskState) -> bool:
@@ -67,7 +67,7 @@ def terminal(state: TaskState) -> bool:
 
 
 def alive(state: TaskState) -> bool:
-    """Return the opposite of `terminal`."""
+    """Return whether a task in this observed state is running or may still run. This is the opposite of `terminal`."""
     return state <= TaskState.RUNNING
 
 
@@ -103,9 +103,11 @@ class Reason(Message):
     arguments: tuple[Argument, ...] = ()
     causes: tuple[Reason, ...] = ()
     since: float = 0.0
-    """When this code first applied without interruption; 0 for causes, and if unknown."""
+    """The Unix time since which this reason's code has applied without interruption; 0 for nested causes, and if
+    unknown."""
     text: str = ""
-    """As rendered by the version that created the reason, so that every version can display it."""
+    """The reason as a sentence. It is rendered by the version that created the reason, so that every version can
+    display it."""
 
     def __str__(self) -> str:
         return self.text or self.code
@@ -153,7 +155,7 @@ class NodeDescription(Message):
     engine_version: str = ""
     engine_labels: StrMap = field(default_factory=dict[str, str])
     plugins: tuple[str, ...] = ()
-    """`Network/overlay`, `Volume/local`, `Log/json-file`, ..."""
+    """The node's plugins, such as `Network/overlay`, `Volume/local` and `Log/json-file`."""
     root_ca: str = ""
     """PEM of the CA that the node trusts."""
     store_roots: str = ""
@@ -164,7 +166,7 @@ class NodeDescription(Message):
     kernel: str = ""
     os_name: str = ""
     cgroup: str = ""
-    """`v1`, `hybrid` or `v2`, and the driver: `v1/cgroupfs`."""
+    """The node's cgroup version (`v1`, `hybrid` or `v2`) and cgroup driver, such as `v1/cgroupfs`."""
     wireguard_key: str = ""
     """The node's WireGuard public key (base64), for encrypted networks; "" without WireGuard."""
     devices: tuple[str, ...] = ()
@@ -180,13 +182,15 @@ class NodeDescription(Message):
     """The type of the file system with the node's volumes. "" from agents before 0.3.0, which can neither transfer
     blocks nor snapshot several volumes at once."""
     volume_reflinks: bool = False
-    """Whether that file system can clone files, which keeps the freeze for a snapshot short."""
+    """Whether the file system with the node's volumes can clone files (reflinks), which keeps containers paused only
+    briefly for a snapshot."""
     docker_socket: bool = False
     """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """Volumes that the machine kept when it left a cluster, each with the node id that the machine had then."""
     preflight: bool = False
-    """Whether the agent answers `Task.preflight_for`. Agents before 0.3.0 do not."""
+    """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`). Agents before 0.3.0
+    cannot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -196,7 +200,7 @@ class NodeStatus(Message):
     addr: str = ""
     """The observed or advertised address, for display."""
     since: float = 0.0
-    """When `state` was entered."""
+    """The Unix time at which the node entered its current `state`."""
     restarting_since: float = 0.0
     """When the agent announced that it is restarting; 0 once it has registered again."""
     answers: bool = False
@@ -209,7 +213,7 @@ class NodeStatus(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ManagerStatus(Message):
     addr: str = ""
-    """host:port at which machines join."""
+    """The host:port at which new nodes join through this manager."""
     api: str = ""
     """host:port of the manager's API."""
     leader: bool = False
@@ -226,7 +230,7 @@ class IssuedCertificate(Message):
     serial: str
     """The serial number in hexadecimal."""
     until: float = 0.0
-    """When it expires."""
+    """The Unix time at which the certificate expires."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -238,20 +242,21 @@ class Node(Message):
     status: NodeStatus = field(default_factory=NodeStatus)
     manager_status: ManagerStatus | None = None
     role: Literal["worker", "manager"] = "worker"
-    """The role its certificate carries; follows `spec.role`."""
+    """The role in the node's current certificate. It follows `spec.role` once the certificate is renewed."""
     data_path_addr: str = ""
     """Address of the VXLAN endpoint, without port."""
     certificate_serial: str = ""
     """Serial number of the certificate that the node should use. If it has a different one, it requests a new one."""
     certificates: tuple[IssuedCertificate, ...] = ()
-    """All of its certificates that have neither expired nor been revoked. Each is still valid for whoever has its
-    key."""
+    """All of the node's certificates that have neither expired nor been revoked. Each is still valid for anyone who has
+    its key."""
     certificate_wanted: str = ""
     """Key id of the CA that should have signed the node's certificate. If another CA did, the node renews it."""
 
     @property
     def empties(self) -> bool:
-        """Return whether its tasks must move elsewhere, because it is being drained or its machine is shutting down."""
+        """Return whether the node's tasks must move elsewhere, because the node is being drained or its machine is
+        shutting down."""
         return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED
 
 
@@ -270,9 +275,9 @@ class Endpoint(Message):
     """The ports and virtual IPs that the allocator assigned to a service for its EndpointSpec."""
 
     spec: EndpointSpec = field(default_factory=EndpointSpec)
-    """The spec this was allocated for."""
+    """The endpoint spec for which these ports and virtual IPs were allocated."""
     ports: tuple[PortConfig, ...] = ()
-    """The same ports with `published_port` filled in."""
+    """The spec's ports, with `published_port` filled in."""
     virtual_ips: tuple[VirtualIP, ...] = ()
 
 
@@ -295,11 +300,13 @@ class UpdateStatus(Message):
     progressed_at: float = 0.0
     """When the update started or resumed after a pause. The progress deadline counts from here."""
     next_at: float = 0.0
-    """The earliest start time of the next batch (delay and monitor)."""
+    """The earliest time at which the update may start its next batch of tasks, given its `delay` and `monitor`
+    settings."""
     total: int = 0
     """Number of slots to replace when the update started. The failure ratio is relative to it."""
     reason: Reason | None = None
-    """What the update is doing, with what holds it up or made it fail as the cause; `message` begins with its text."""
+    """The update's current state as a reason. Its cause says what blocks the update or made it fail. `message` begins
+    with this reason's text."""
     stop_first: Reason | None = None
     """Why a start-first update stops old tasks first; `message` ends with its text."""
     rollback_reason: Reason | None = None
@@ -313,7 +320,8 @@ class JobStatus(Message):
     iteration: int = 0
     last_execution: float = 0.0
     scheduled_since: float = 0.0
-    """When the schedule was changed, if that was after the last run. Earlier times are not caught up."""
+    """When the job's schedule was changed, if that was after its last run. Runs that the new schedule would have had
+    before this time are not caught up."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -344,7 +352,8 @@ class Service(Message):
     same_updates: int = 0
     """Counts updates that did not change the spec, so that, as in Docker, they still produce a new version."""
     in_canary: bool = False
-    """Whether its update is in the canary phase. This outlasts `update_status`, which each change of `spec` resets."""
+    """Whether the service's update is in the canary phase. This flag outlasts `update_status`, which each change of
+    `spec` resets."""
 
     @property
     def replicas(self) -> int:
@@ -372,10 +381,10 @@ HealthState = Literal["", "starting", "healthy", "unhealthy"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PreflightResult(Message):
-    """Whether a task's successor could start on the task's node."""
+    """The result of a preflight check: whether the task that will replace this one could start on this task's node."""
 
     task_id: str = ""
-    """The successor's id."""
+    """The id of the replacement task that was checked."""
     error: Reason | None = None
 
 
@@ -403,9 +412,10 @@ class TaskStatus(Message):
     offline_restarts: int = 0
     """How often the node has restarted the container itself, while no manager could be reached."""
     paused: bool = False
-    """Whether its processes are paused."""
+    """Whether the container's processes are paused."""
     image_id: str = ""
-    """Id of the image that its container was created from, even if the image's name now refers to another."""
+    """The id of the image that the task's container was created from, even if the image's name now refers to another
+    image."""
     reason: Reason | None = None
     """Why the task failed or cannot be placed; `err` is its text."""
     image_volumes: tuple[str, ...] = ()
@@ -413,7 +423,7 @@ class TaskStatus(Message):
     image_ports: tuple[int, ...] = ()
     """TCP ports that the image declares with `EXPOSE`, sorted."""
     preflight: PreflightResult | None = None
-    """The node's answer to the task's `preflight_for`."""
+    """The result of the preflight check that the task's `preflight_for` requested from its node."""
     previous_exit_code: int = 0
     """The exit code of the container's previous process, if the container was restarted in place."""
 
@@ -427,20 +437,21 @@ def _no_spec() -> TaskSpec:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task(Message):
-    """One attempt to run a slot, or a node's instance of a global service. A task never moves."""
+    """One run of one container of a service: an attempt to fill a replica's slot, or a node's instance of a global
+    service. A task never moves to another node."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     service_id: str = ""
     slot: int = 0
-    """1 and up for replicated services and jobs; 0 for global ones."""
+    """The replica number: 1 and up for replicated services and jobs, and 0 for global ones."""
     node_id: str = ""
     spec: TaskSpec = field(default_factory=_no_spec)
     spec_version: int = 0
     service_name: str = ""
     service_labels: StrMap = field(default_factory=dict[str, str])
     endpoint: EndpointSpec = field(default_factory=EndpointSpec)
-    """Ports as allocated, for host-mode publishing."""
+    """The service's allocated ports, which the node needs for host-mode publishing."""
     status: TaskStatus = field(default_factory=TaskStatus)
     desired_state: TaskState = TaskState.RUNNING
     networks: tuple[NetworkAttachment, ...] = ()
@@ -456,36 +467,39 @@ class Task(Message):
     waiting_for: str = ""
     """Why the orchestrator is holding the task back, such as `waiting for db (healthy)`; "" if it is not."""
     slot_volumes: bool = False
-    """Whether its named volumes are per slot (see `volume_name`)."""
+    """Whether the task has its own instance of each named volume, one per replica (see `volume_name`)."""
     backoff: int = 0
     """Number of consecutive tasks in this slot that crashed without running stably. It is the exponent of the restart
     delay."""
     layer: str = ""
-    """For a run of a standalone container, that container's id, which owns the writable layer that outlives the
-    task."""
+    """For a run of a standalone container: that container's id. The writable layer is stored under this id, so that it
+    outlives the task."""
     evicted: bool = False
-    """Whether it was told to stop only because its node went down. It may be kept if the node returns."""
+    """Whether the task was told to stop only because its node went down. It may be kept running if the node returns."""
     rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
-    """Its role in an update: it replaces a running task (`replacing`), fills an empty slot (`filling`), follows a task
-    that failed in the update (`failed`), or takes over from a healthy task that is being rebalanced (`moving`)."""
+    """The task's role in an update: it replaces a running task (`replacing`), fills an empty slot (`filling`), follows
+    a task that failed in the update (`failed`), or takes over from a healthy task that is being rebalanced
+    (`moving`)."""
     waiting_reason: Reason | None = None
-    """The dependencies or the preflight that the task is held back for; `waiting_for` is its text."""
+    """The dependencies or the preflight check that the task is waiting for; `waiting_for` is this reason's text."""
     failing_since: float = 0.0
     """When the first of the `backoff` consecutive failures happened; 0 outside a crash loop."""
     proxied: bool = False
-    """Whether its service had domains when it was created, which attaches it to the ingress network."""
+    """Whether the task's service had domains when the task was created. Such a task is attached to the ingress network,
+    so that the reverse proxy can reach it."""
     preflight_for: str = ""
-    """Id of a successor that fits only in this task's place. This task's node pulls the successor's image and checks
-    its mounts before this task is stopped."""
+    """The id of a replacement task that can be scheduled only after this task has stopped. Before this task is stopped,
+    its node runs a preflight check: it pulls the replacement's image and checks its mounts."""
 
     @property
     def short_id(self) -> str:
-        """Return the short form of its container's id, which is also the container's default hostname."""
+        """Return the short form of the task's container id, which is also the container's default hostname."""
         return (self.layer or self.id)[:12]
 
     @property
     def name(self) -> str:
-        """Return its name as Swarm names containers: `service.slot.id`, or `service.node.id` for a global service."""
+        """Return the task's name as Swarm names containers: `service.slot.id`, or `service.node.id` for a global
+        service."""
         return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"
 
 
@@ -511,7 +525,7 @@ class Network(Message):
     meta: Meta = field(default_factory=Meta)
     spec: NetworkSpec = field(default_factory=NetworkSpec)
     pools: tuple[AllocatedPool, ...] = ()
-    """Empty until allocated."""
+    """The network's allocated subnets, one per address family. Empty until they are allocated."""
     vni: int = 0
     """VXLAN network identifier, 4096 and up; 0 until allocated."""
     pending_delete: bool = False
@@ -525,21 +539,23 @@ class VolumeMove(Message):
     """A volume's move to another node. See `manager.orchestrator.volume_migration`."""
 
     to: str
-    """The node that will become its home."""
+    """The id of the node that will become the volume's home."""
     group: str
     """Volumes with the same group move together, because tasks mount them together."""
     phase: MovePhase = "copying"
     since: float = 0.0
     known: str = ""
-    """The last completed copy pass. The next pass transfers only what has changed since."""
+    """The id of the last completed incremental transfer. The next transfer sends only what has changed since."""
     error: str = ""
     """Why the move cannot be done."""
     snapshot: str = ""
     """The backup that the data comes from, or "" if it comes from the home node."""
     backup: str = ""
-    """In the restore of a group, where `snapshot` names a backup of the volume `group`: this volume's own backup."""
+    """When a whole consistency group is restored: the id of this volume's own backup. `snapshot` then names the backup
+    of the volume whose id is in `group`."""
     series: str = ""
-    """The series of that backup, once it has been fetched. The volume continues it."""
+    """The backup series that the restored backup belongs to, once it has been fetched. The volume's next backups
+    continue that series."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -550,9 +566,10 @@ class VolumeCopy(Message):
     at: float
     """The point in time that the replica reflects."""
     known: str = ""
-    """The copy pass that produced it. The next pass transfers only what has changed since."""
+    """The id of the incremental transfer that produced this replica. The next transfer sends only what has changed
+    since."""
     freeze: float = 0.0
-    """Seconds for which the volume's containers were frozen for it; 0 if unknown."""
+    """Seconds for which the volume's containers were paused to make this replica; 0 if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -568,14 +585,16 @@ class VolumeBackups(Message):
     tried: float = 0.0
     """When the last attempt started, whatever its outcome."""
     trouble: str = ""
-    """The text of `reason`."""
+    """Why the last backup failed, as text (see `reason`)."""
     reason: Reason | None = None
     """Why the last backup failed."""
     series: str = ""
-    """Tags the backups of one history of the data. `keep` prunes only this series, so a volume that starts empty
-    cannot remove the backups of its predecessor. "" until the first backup or restore."""
+    """The id that tags the backups of this volume's data, as opposed to those of an earlier volume with the same name.
+    `keep` prunes only this series, so a volume that starts empty cannot remove its predecessor's backups. "" until the
+    first backup or restore."""
     provisional_until: float = 0.0
-    """Until then, scheduled backups do not replace another series as the `latest`: the user may be about to restore."""
+    """Until this Unix time, a new volume's scheduled backups do not count as `latest` if an earlier volume of that name
+    has backups, because the user may be about to restore one of those."""
     freeze: float = 0.0
     """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
 
@@ -587,7 +606,8 @@ class RemovedNode(Message):
     id: str
     hostname: str = ""
     down_since: float = 0.0
-    """No manager has answered the node after this time. It may run on until its fence stops its tasks."""
+    """The time after which no manager has answered the node. The node may keep running its tasks for a while longer,
+    until it stops them itself (fencing)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -599,24 +619,27 @@ class Volume(Message):
     """The volume's home: the node that has its data. "" for a volume that was never written to, or that is separate on
     each node. The scheduler sets it when the first task is placed; afterwards only users change it."""
     scattered: bool = False
-    """Whether several nodes have, or will have, independent copies in use, so that the volume has no home."""
+    """Whether several nodes have, or will have, their own independent data for this volume, so that it has no home
+    node."""
     anywhere: bool = False
-    """Whether a user has allowed it to start empty on any node, regardless of existing copies."""
+    """Whether a user has allowed the volume to start empty on any node, regardless of existing copies."""
     move: VolumeMove | None = None
-    """Set while the volume is moving to another home. Its data stays on `node_id` until that field changes."""
+    """The move in progress, while the volume is moving to another home node. Its data stays on `node_id` until that
+    field changes."""
     trouble: str = ""
-    """The text of `move_reason`."""
+    """Why the volume's last move or restore failed, as text (see `move_reason`)."""
     copies: tuple[VolumeCopy, ...] = ()
     copy_trouble: str = ""
-    """The text of `copy_reason`."""
+    """Why the volume has fewer or older replicas than it should, as text (see `copy_reason`)."""
     started_from: float = 0.0
-    """If its home was lost: the point in time of the replica that it continued from."""
+    """If the volume has failed over after losing its home node: the point in time of the replica that it continued
+    from."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
     stranded: bool = False
-    """Whether the move failed while its home was being drained. It is not retried until that node has accepted tasks
-    again."""
+    """Whether the volume failed to move off its home node while that node was being drained. The move is not retried
+    until the node has been active again."""
     move_reason: Reason | None = None
-    """Why its last move or restore failed."""
+    """Why the volume's last move or restore failed."""
     copy_reason: Reason | None = None
     """Why there are fewer or older copies than the spec asks for."""
     removed_home: RemovedNode | None = None
@@ -624,7 +647,7 @@ class Volume(Message):
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"
-"""Label on a per-slot volume, naming the volume in the service's spec."""
+"""Label on a per-slot volume (one volume per replica). Its value is the volume name in the service's spec."""
 
 
 def volume_name(task: Task, mount: Mount) -> str:
@@ -650,25 +673,29 @@ class Config(Message):
 
 
 RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]
-"""What made a revision: `stack deploy`, the web UI, a followed git repository, an image update, a rollback, changes to
-single services (which is how Docker's client deploys), or a manager that found the stack running without one."""
+"""What created a stack revision: `stack deploy`, the web UI, a followed git repository, an automatic image update, a
+rollback, changes to single services (which is how Docker's client deploys), or a manager that found the stack running
+without any revision."""
 RevisionState = Literal["pre_deploy", "deploying", "succeeded", "failed", "superseded"]
-"""A revision is `superseded` if the next one began before it had an outcome."""
+"""The state of a stack revision. It is `superseded` if the next revision began before this one had succeeded or
+failed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackRevision(Message):
-    """One release of a stack. The revisions with the same `stack` are its history. See `manager.releases`."""
+    """One deploy or rollback of a stack. All revisions with the same `stack` form that stack's history. See
+    `manager.releases`."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     stack: str = ""
     number: int = 0
-    """1 for a stack's first revision."""
+    """The revision's number within its stack, starting at 1."""
     author: str = ""
-    """Who deployed it, named as in events; "" for the managers."""
+    """The name of the user who deployed the revision, as shown in events; "" if the managers created it."""
     author_id: str = ""
-    """The id of that user, if registered. The steps that the managers take for the revision need their permissions."""
+    """The author's user id, if they are a registered user. The steps that the managers take for the revision run with
+    that user's permissions."""
     trigger: RevisionTrigger = "deploy"
     commit: str = ""
     message: str = ""
@@ -676,40 +703,40 @@ class StackRevision(Message):
     """For a rollback: the number of the revision that it restores."""
     atomic: bool = False
     timeout: float = 0.0
-    """See `pyswarm.api.Release` for this and `atomic`."""
+    """The deploy's timeout. See `pyswarm.api.Release` for this field and `atomic`."""
     state: RevisionState = "deploying"
     reason: Reason | None = None
-    """Why it failed."""
+    """Why the revision failed."""
     output: str = ""
-    """The last log lines of its `pre_deploy` commands, and of the task that made it fail."""
+    """The last log lines of the revision's `pre_deploy` commands, and of the task that made it fail."""
     rolled_back_by: int = 0
     """For a failed atomic revision: the number of the revision that rolls it back."""
     rollback_refusal: Reason | None = None
     """For a failed atomic revision: why it could not be rolled back."""
     started_at: float = 0.0
     applied_at: float = 0.0
-    """When the services got its specs; 0 until its `pre_deploy` commands have succeeded."""
+    """When the revision's specs were applied to the services; 0 until its `pre_deploy` commands have succeeded."""
     finished_at: float = 0.0
     services: tuple[str, ...] = ()
     """The names of the services that must converge."""
     changed: tuple[str, ...] = ()
-    """The names of the services that it creates, updates or removes."""
+    """The names of the services that the revision creates, updates or removes."""
     pre_deploy: tuple[str, ...] = ()
     """The names of the services whose `pre_deploy` command has not succeeded yet, in order."""
     job: str = ""
-    """The id of the job that is running the first of those commands."""
+    """The id of the job that is running the first pending `pre_deploy` command."""
     started_early: tuple[str, ...] = ()
-    """The ids of the new services that were created because a command depends on them."""
+    """The ids of the new services that were created early, because a `pre_deploy` command depends on them."""
     images: tuple[str, ...] = ()
-    """The images that it needs, which are not pruned."""
+    """The images that the revision needs. They are not pruned, so that it can be restored."""
     files: tuple[str, ...] = ()
-    """The ids of the secrets and configs that it needs, which are not pruned."""
+    """The ids of the secrets and configs that the revision needs. They are not pruned, so that it can be restored."""
     reported: bool = False
-    """Whether its outcome has been queued for the notification channels."""
+    """Whether a notification about the revision's outcome has been queued."""
     has_sources: bool = False
-    """Whether its content includes the files that it was deployed from."""
+    """Whether the revision's content includes the Compose files that it was deployed from."""
     content: bytes = b""
-    """Its `RevisionContent`, compressed and encrypted. Empty in every API response."""
+    """The revision's `RevisionContent`, compressed and encrypted. Empty in every API response."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -732,7 +759,8 @@ class GitSettings(Message):
     """Seconds between checks for a new commit; 0 leaves that to the webhook."""
     prune: bool = False
     privileged: bool = False
-    """Whether its services may have access to their nodes, such as bind mounts. Only administrators can allow it."""
+    """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
+    it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -744,42 +772,45 @@ class GitSource(Message):
     settings: GitSettings = field(default_factory=GitSettings)
     author: str = ""
     author_id: str = ""
-    """As in `StackRevision`, for the user who connected it. Every fetch and deploy needs their permissions."""
+    """The id of the user who connected the stack to the repository, if registered. Every fetch and deploy runs with
+    that user's permissions."""
     inputs: bytes = b""
-    """Its `GitInputs`, encrypted. Empty in every API response."""
+    """The connection's `GitInputs`, encrypted. Empty in every API response."""
     webhook_key: bytes = b""
-    """Encrypted. Empty in every API response."""
+    """The key with which the git server signs webhooks, encrypted. Empty in every API response."""
     host_keys: str = ""
     """The SSH server's `known_hosts` lines, from the first connection."""
     paused: bool = False
     requested: bool = False
-    """Whether a user has asked for the ref's commit to be deployed, even if it was before."""
+    """Whether a user has asked to deploy the commit that `ref` points to, even if that commit was already deployed."""
     attempt: str = ""
-    """A token for the deploy that is being prepared. The managers accept a deploy from git only with it, and once."""
+    """A one-time token for the deploy that is being prepared. The managers accept a deploy from git only if it carries
+    this token."""
     preparing: str = ""
-    """The commit of that attempt."""
+    """The commit whose deploy is being prepared."""
     commit: str = ""
-    """The last commit that was deployed or found broken."""
+    """The last commit that was deployed, or that could not be deployed."""
     revision: int = 0
-    """The revision that `commit` made; 0 if it is broken."""
+    """The number of the stack revision that `commit` created; 0 if it could not be deployed."""
     failure: str = ""
     """Why `commit` could not be deployed."""
     warnings: tuple[str, ...] = ()
     """The warnings about the files of `commit`."""
     trouble: str = ""
-    """Why the last check failed, if a commit is not to blame. The next check tries again."""
+    """Why the last check of the repository failed for a reason other than a broken commit, such as a network error. The
+    next check tries again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageWatch(Message):
-    """What `auto_update` remembers about a service, whose id it has."""
+    """The state of automatic image updates (`auto_update`) for one service. It has the same id as the service."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     rejected: tuple[str, ...] = ()
     """The pinned images that failed or were rolled back, oldest first. They are not tried again."""
     trouble: str = ""
-    """Why its tag cannot be checked."""
+    """Why the image's tag cannot be checked in the registry."""
 
 
 Topic = Literal["deploy", "deploy-failure", "service", "node", "disk", "backup", "certificate"]
@@ -806,7 +837,7 @@ class Channel(Message):
     meta: Meta = field(default_factory=Meta)
     added_at: float = 0.0
     url: bytes = b""
-    """Encrypted. Empty in every API response."""
+    """The destination's URL, encrypted. Empty in every API response."""
     service: str = ""
     """The kind of destination, as Apprise names it."""
     topics: tuple[Topic, ...] = ()
@@ -816,9 +847,9 @@ class Channel(Message):
     """The undelivered messages, oldest first."""
     delivered_at: float = 0.0
     error: str = ""
-    """Why the last attempt failed."""
+    """Why the last delivery attempt failed."""
     dropped: int = 0
-    """The number of messages that were given up."""
+    """The number of messages that were dropped without being delivered."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -828,15 +859,15 @@ class Incident(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
     notice: Notice = field(default_factory=Notice)
-    """Its message, without the body. `at` is when the problem began."""
+    """The notification about the problem, without its body. Its `at` is when the problem began."""
     channels: tuple[str, ...] = ()
-    """The channels that were told."""
+    """The notification channels that were notified of the problem."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinTokens(Message):
     worker: str = ""
-    """Only the secret part; the CA digest is added when shown."""
+    """The secret part of the worker join token. The CA digest is added when the token is shown."""
     manager: str = ""
 
 
@@ -847,7 +878,7 @@ class Revoked(Message):
     serial: str
     """The serial number in hexadecimal."""
     until: float = 0.0
-    """When it would have expired. The entry is dropped then."""
+    """When the certificate would have expired. The entry is dropped then."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -860,9 +891,9 @@ class RootRotation(Message):
     cert: str
     """The new root's certificate, in PEM."""
     key: bytes = b""
-    """Its key in PEM, encrypted at rest; empty when an external CA signs."""
+    """The new root's key in PEM, encrypted at rest; empty when an external CA signs."""
     cross_signed: str = ""
-    """A PEM certificate for its key, signed by the current root."""
+    """A PEM certificate for the new root's key, signed by the current root."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -870,7 +901,7 @@ class RootCA(Message):
     """The cluster's certificate authority. Its key is encrypted at rest."""
 
     cert: str = ""
-    """PEM, the whole trust bundle."""
+    """The trusted root certificates, as a PEM bundle."""
     key: bytes = b""
     """PEM of the signing key, encrypted if an encryption key exists; empty with an external CA."""
     join_tokens: JoinTokens = field(default_factory=JoinTokens)
@@ -902,7 +933,7 @@ class SignedIn(Message):
     ends: float = 0.0
     """When the session ends unless it is renewed, in Unix time."""
     limit: float = 0.0
-    """The time beyond which it cannot be renewed; 0 for sessions of 0.2.0."""
+    """The time beyond which the session cannot be renewed; 0 for sessions created by 0.2.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -940,7 +971,7 @@ class Cluster(Message):
     unlock_key: bytes = b""
     """The key that locks the managers' keys on disk while autolock is enabled; encrypted at rest."""
     users: tuple[User, ...] = ()
-    """Sorted by name."""
+    """The registered users, sorted by name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -960,7 +991,7 @@ class CertificateOrder(Message):
 
     started_at: float = 0.0
     url: str = ""
-    """The order at the ACME CA; "" until it is placed."""
+    """The URL of the order at the ACME CA; "" until it is placed."""
     key: bytes = b""
     """PEM of the new certificate's key, encrypted at rest."""
     challenges: tuple[ProxyChallenge, ...] = ()
@@ -969,28 +1000,30 @@ class CertificateOrder(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Certificate(Message):
-    """The certificate of one host, which is its id. It outlives the host's routes until it expires."""
+    """The TLS certificate for one host name, which is also the object's id. It is kept until it expires, even after the
+    host's routes are removed."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     source: CertificateSource = field(default_factory=CertificateSource)
     """The configured source, from which the next certificate will come."""
     inputs: str = ""
-    """A digest of the settings and secrets that an attempt depends on. When it changes, back-off starts again."""
+    """A digest of the settings and secrets that getting the certificate depends on. When it changes, the retry backoff
+    is reset."""
     issued_by: CertificateSource | None = None
     """Where `chain` came from; None until there is one."""
     chain: str = ""
-    """PEM, the leaf first."""
+    """The certificate chain in PEM, with the leaf certificate first."""
     key: bytes = b""
-    """PEM, encrypted at rest."""
+    """The certificate's private key in PEM, encrypted at rest."""
     issuer: str = ""
-    """The issuer's name in the leaf."""
+    """The name of the CA that issued the leaf certificate."""
     not_before: float = 0.0
     not_after: float = 0.0
     renew_at: float = 0.0
     """When to renew the certificate; 0 is immediately."""
     ask_at: float = 0.0
-    """When to ask the CA again for a renewal time (ARI); 0 is never."""
+    """When to ask the CA again for its suggested renewal time (ACME Renewal Information); 0 means never."""
     order: CertificateOrder | None = None
     ordered_at: float = 0.0
     """When the last order was placed at an ACME CA."""
@@ -1001,19 +1034,20 @@ class Certificate(Message):
     reason: Reason | None = None
     """Why the last attempt failed."""
     unused: bool = False
-    """Whether no route needs it now. It is then neither served nor renewed."""
+    """Whether no domain route needs the certificate now. It is then neither served nor renewed."""
     interrupted: CertificateOrder | None = None
     """An order that is still open at the CA although its attempt failed. The next attempt continues it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Issuer(Message):
-    """The key with which certificates are obtained from one source: the cluster CA's, or an ACME account's."""
+    """The private key used to obtain certificates from one source: the key of the cluster's own CA, or of an ACME
+    account."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     key: bytes = b""
-    """PEM, encrypted at rest."""
+    """The private key in PEM, encrypted at rest."""
     root: str = ""
     """For the cluster CA, its certificate in PEM."""
 
@@ -1060,23 +1094,24 @@ class Member(Message):
     service_id: str
     node_id: str
     node_addr: str
-    """VXLAN endpoint of its node."""
+    """The VXLAN endpoint address of the task's node."""
     address: str
-    """Without prefix length."""
+    """The task's IP address, without prefix length."""
     mac_address: str
     healthy: bool
-    """Whether it is RUNNING, healthy and not shutting down. Only then does it get load-balanced connections."""
+    """Whether the task is RUNNING, healthy and not shutting down. Only then does it get load-balanced connections."""
     names: tuple[str, ...] = ()
     """Names that resolve only to this address: the task's name and its hostname."""
     address6: str = ""
     """On a dual-stack network, the IPv6 address of the same interface."""
     starting: bool = False
-    """Not healthy yet: it gets no load-balanced connections, but its own names resolve."""
+    """Whether the task has started but is not healthy yet. It gets no load-balanced connections, but its own DNS names
+    resolve."""
     lost: bool = False
-    """Whether its node is down, in which case connections to it are reset."""
+    """Whether the task's node is down, in which case connections to the task are reset."""
     stack: str = ""
-    """The stack that its names belong to: for a task without a service, its Compose project. A service's entry has its
-    own."""
+    """The stack that the task's DNS names belong to. For a standalone container, this is its Compose project. A
+    service's names have their own stack (`ServiceEntry.stack`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1087,7 +1122,7 @@ class ServiceEntry(Message):
     name: str
     mode: Literal["vip", "dnsrr"] = "vip"
     vip: str = ""
-    """Without prefix length; "" for dnsrr."""
+    """The service's virtual IP, without prefix length; "" in the endpoint mode dnsrr."""
     names: tuple[str, ...] = ()
     """The service's name and aliases. Each also resolves to all members when prefixed with `tasks.`."""
     vip6: str = ""
@@ -1101,9 +1136,9 @@ class TunnelEnd(Message):
     """A node's tunnel endpoint for encrypted networks."""
 
     node_addr: str
-    """Its VXLAN endpoint."""
+    """The node's VXLAN endpoint address."""
     key: str
-    """`NodeDescription.wireguard_key`."""
+    """The node's WireGuard public key (`NodeDescription.wireguard_key`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1133,9 +1168,9 @@ class NetworkChange(Message):
     services: tuple[ServiceEntry, ...] = ()
     removed_services: tuple[str, ...] = ()
     node_addrs: tuple[str, ...] | None = None
-    """The complete list, or None if unchanged."""
+    """The complete list of nodes' VXLAN endpoints, or None if it is unchanged."""
     tunnel_ends: tuple[TunnelEnd, ...] | None = None
-    """The complete list, or None if unchanged."""
+    """The complete list of WireGuard tunnel endpoints, or None if it is unchanged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1156,7 +1191,7 @@ class IngressPort(Message):
     targets: tuple[IngressTarget, ...] = ()
     more_ports: tuple[PortConfig, ...] = ()
     """Further ports with the same targets. A service with many ports has one entry, so that the table does not grow
-    with ports times tasks. Agents before 0.3.0 are sent `single_ports`."""
+    with ports times tasks. Agents before 0.3.0 get one entry per port instead (see `single_ports`)."""
 
 
 def single_ports(table: Iterable[IngressPort]) -> tuple[IngressPort, ...]:
@@ -1189,11 +1224,11 @@ class ProxyTarget(Message):
 
     task_id: str
     address: str
-    """Its address on the ingress network."""
+    """The task's address on the ingress network."""
     port: int
     """The container's port for routes without a `port`."""
     weight: int = 100
-    """Its share of the service's requests relative to the other targets, from 0 to 256."""
+    """The task's share of the service's requests relative to the other targets, from 0 to 256."""
     route_ports: tuple[int, ...] = ()
     """Replaces the `port` of each of the service's routes, in their order. It is set for the old tasks of an update
     that changes a port."""
@@ -1207,11 +1242,12 @@ class ProxyService(Message):
     name: str
     routes: tuple[Route, ...] = ()
     targets: tuple[ProxyTarget, ...] = ()
-    """Sorted by task id."""
+    """The service's healthy tasks, sorted by task id."""
     secrets: tuple[Secret, ...] = ()
     """The secrets that the routes name in `basic_auth`."""
     rolled_back: bool = False
-    """Whether a rollback restored its routes. Another service may have got one of their addresses in the meantime."""
+    """Whether a rollback restored the service's routes. Another service may have claimed one of their addresses in the
+    meantime."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1221,11 +1257,11 @@ class ProxyCertificate(Message):
     id: str
     """The host, which identifies the certificate across renewals."""
     names: tuple[str, ...] = ()
-    """The hosts to present it for; `*.example.com` is a wildcard."""
+    """The host names for which to present the certificate; `*.example.com` is a wildcard."""
     chain: str = ""
-    """PEM, the leaf first."""
+    """The certificate chain in PEM, with the leaf certificate first."""
     key: bytes = b""
-    """PEM. It is encrypted, as in the store, until the dispatcher sends it."""
+    """The private key in PEM. It stays encrypted, as in the store, until the dispatcher sends it to a node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1283,14 +1319,14 @@ class ProxyReport(Message):
     """The state of one node's proxy. Each report replaces the previous one."""
 
     challenges: tuple[str, ...] = ()
-    """The tokens of the challenges that it answers."""
+    """The tokens of the ACME challenges that the proxy answers."""
     problems: tuple[Reason, ...] = ()
     routes: tuple[RouteTraffic, ...] = ()
     tasks: tuple[TaskTraffic, ...] = ()
     node_id: str = ""
     """Set by the manager that receives the report."""
     certificates: tuple[str, ...] = ()
-    """The ids of the certificates that it presents."""
+    """The ids of the certificates that the proxy presents."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1324,7 +1360,8 @@ class Assignments(Message):
     proxy: ProxyTable | None = None
     """None if the proxy has nothing to serve or, in a delta, if nothing has changed."""
     successors: tuple[Task, ...] = ()
-    """The tasks that the `preflight_for` of `tasks` name. They are not assigned to the node."""
+    """The replacement tasks for which the node runs a preflight check (see `Task.preflight_for`). They are not assigned
+    to the node."""
 
 
 Object = (
@@ -1382,7 +1419,7 @@ KINDS: Mapping[Kind, type[Object]] = {
 INTERNAL_KINDS: frozenset[Kind] = frozenset(
     {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"}
 )
-"""The kinds that List, Get and Events do not serve. Clients see them only through methods of their own."""
+"""The kinds of object that List, Get and Events do not serve. Clients see them only through dedicated API methods."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
 

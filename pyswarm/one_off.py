@@ -8,7 +8,8 @@ from dataclasses import replace
 from pyswarm.specs import STACK_LABEL, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
 
 ONE_OFF_LABEL = "pyswarm.one-off-of"
-"""Label on a one-off job. Its value is the name of the service whose settings the job has."""
+"""Label on a one-off job (`stack run`). Its value is the name of the service from which the job's settings were
+copied."""
 _LONGEST_NAME = 63
 
 

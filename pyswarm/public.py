@@ -39,7 +39,7 @@ CLIENT_METHODS: Mapping[str, str] = {
     "get": "Get an object by its class and its name, id or id prefix",
     "create": "Create an object from a spec",
     "update": "Replace an object's spec; raises `Conflict` if it has changed since you read it",
-    "amend": "Change a service with a function of its spec, retrying on conflicts",
+    "amend": "Change a service by applying a function to its spec, retrying on conflicts",
     "rollback": "Return a service to its previous spec",
     "remove": "Remove an object",
     "deploy": "Create or update a stack in one transaction",

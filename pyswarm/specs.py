@@ -21,9 +21,10 @@ from pyswarm.validation.choices import KEEP as KEEP
 StrMap = Mapping[str, str]
 
 STACK_LABEL = "com.docker.stack.namespace"
+"""Label that ties an object to its stack. It is Swarm's own label, so that Swarm's tools keep working."""
 VERSION_OF_LABEL = "pyswarm.version-of"
-"""Label on a secret or config that holds new content for a stack. Its value is the name in the Compose file."""
-"""STACK_LABEL ties an object to its stack. It is Swarm's own label, so that Swarm's tools keep working."""
+"""Label on a new version of a stack's secret or config, which a deploy creates when the content changes. Its value is
+the object's name in the Compose file."""
 IMAGE_LABEL = "com.docker.stack.image"
 """Label with the image as named in the Compose file, before it was pinned to a digest."""
 
@@ -51,7 +52,8 @@ class Healthcheck(Message):
     start_interval 5 s)."""
 
     test: tuple[str, ...] = ()
-    """() inherits the image's; ("NONE",) disables; ("CMD", argv...) or ("CMD-SHELL", command)."""
+    """The command to run: ("CMD", argv...) or ("CMD-SHELL", command). () inherits the image's check, and ("NONE",)
+    disables it."""
     interval: float | None = None
     timeout: float | None = None
     retries: int | None = None
@@ -74,7 +76,7 @@ class Mount(Message):
     read_only: bool = False
     consistency: str = ""
     bind_propagation: str = ""
-    """"" means rprivate."""
+    """The mount propagation of a bind mount; "" means rprivate."""
     bind_create_host_path: bool = True
     bind_non_recursive: bool = False
     bind_read_only: str = ""
@@ -86,7 +88,7 @@ class Mount(Message):
     volume_labels: StrMap = field(default_factory=_map)
     volume_driver: Driver | None = None
     tmpfs_size: int = 0
-    """Bytes; 0 is unlimited."""
+    """The size of a tmpfs in bytes; 0 is unlimited."""
     tmpfs_mode: int = 0
     """Permission bits; 0 means 1777."""
     tmpfs_options: tuple[str, ...] = ()
@@ -159,9 +161,9 @@ class ContainerSpec(Message):
     """What runs in a task: the Engine API's ContainerSpec, and the `docker run` fields Swarm leaves out."""
 
     image: str = ""
-    """Reference; pinned as `name:tag@sha256:...` once the control API or the client has resolved it."""
+    """The image reference. It is pinned as `name:tag@sha256:...` once the control API or the client has resolved it."""
     pull_policy: str = ""
-    """Compose's: "" (missing), always, missing, never, build, daily, weekly, every_<duration>."""
+    """Compose's `pull_policy`: always, missing, never, build, daily, weekly or every_<duration>. "" means missing."""
     labels: StrMap = field(default_factory=_map)
     """Labels of the container, not of the service."""
     command: tuple[str, ...] | None = None
@@ -171,7 +173,7 @@ class ContainerSpec(Message):
     hostname: str = ""
     domainname: str = ""
     env: tuple[str, ...] = ()
-    """`NAME=value`; a bare `NAME` removes the image's."""
+    """Environment variables as `NAME=value`. A bare `NAME` removes the variable that the image sets."""
     dir: str = ""
     user: str = ""
     groups: tuple[str, ...] = ()
@@ -196,17 +198,17 @@ class ContainerSpec(Message):
     privileged: bool = False
     no_new_privileges: bool = False
     security_opt: tuple[str, ...] = ()
-    """As typed for `docker run` (seccomp=, apparmor=, label=, systempaths=unconfined); no-new-privileges
-    goes into the field of that name."""
+    """Security options as for `docker run --security-opt` (seccomp=, apparmor=, label=, systempaths=unconfined).
+    no-new-privileges has its own field."""
     devices: tuple[DeviceMapping, ...] = ()
     device_cgroup_rules: tuple[str, ...] = ()
     device_requests: tuple[DeviceRequest, ...] = ()
     ulimits: tuple[Ulimit, ...] = ()
     sysctls: StrMap = field(default_factory=_map)
     shm_size: int = 0
-    """Bytes; 0 means 64 MiB."""
+    """The size of /dev/shm in bytes; 0 means 64 MiB."""
     pids_mode: str = ""
-    """"" private, "host", or "service:NAME"."""
+    """The PID namespace: "" for a private one, "host", or "service:NAME" to share another service's."""
     ipc_mode: str = ""
     uts_mode: str = ""
     cgroup_mode: str = ""
@@ -222,7 +224,7 @@ class ContainerSpec(Message):
     pre_stop: tuple[Hook, ...] = ()
     mac_address: str = ""
     network_mode: str = ""
-    """"" (the task's networks), "host" or "none"."""
+    """The network mode: "" to use the task's networks, "host" or "none"."""
     volumes_from: tuple[str, ...] = ()
     links: tuple[str, ...] = ()
     attach_first: bool = False
@@ -236,8 +238,8 @@ class ContainerSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GenericResource(Message):
-    """A countable (`value`) or named (`string_value`) resource of a node,
-    or a request for `value` of a kind."""
+    """A generic resource, such as a GPU. A node offers a count (`value`) or a named unit (`string_value`); a task
+    requests a count of a kind."""
 
     kind: str
     value: int = 0
@@ -251,9 +253,9 @@ class Resources(Message):
     nano_cpus: int = 0
     memory: int = 0
     pids: int = 0
-    """Limits only."""
+    """The maximum number of processes. It applies only to limits, not reservations."""
     generic: tuple[GenericResource, ...] = ()
-    """Reservations only."""
+    """Generic resources, such as GPUs. They apply only to reservations, not limits."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -285,9 +287,9 @@ class ResourceRequirements(Message):
 class RestartPolicy(Message):
     condition: Literal["none", "on-failure", "any"] = "any"
     delay: float | None = None
-    """Seconds; None means 5."""
+    """Seconds between restart attempts; None means 5."""
     max_attempts: int = 0
-    """0 means unlimited."""
+    """The maximum number of restart attempts; 0 means unlimited."""
     window: float | None = None
     """Seconds over which attempts count; None and 0 are unbounded."""
     max_delay: float | None = None
@@ -304,20 +306,20 @@ class SpreadPreference(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Platform(Message):
     architecture: str = ""
-    """As uname -m or Go names it (x86_64 and amd64 are the same)."""
+    """The CPU architecture, as `uname -m` or Go names it (x86_64 and amd64 are the same)."""
     os: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Placement(Message):
     constraints: tuple[str, ...] = ()
-    """`node.labels.disk==ssd`, `node.role!=manager`, ..."""
+    """Placement constraints, such as `node.labels.disk==ssd` or `node.role!=manager`."""
     preferences: tuple[SpreadPreference, ...] = ()
     max_replicas: int = 0
     """Maximum number of the service's tasks on one node; 0 means unlimited."""
     platforms: tuple[Platform, ...] = ()
     strategy: str = ""
-    """"" or "spread", or "binpack"."""
+    """How tasks are distributed over nodes: "spread" (also for "") or "binpack"."""
     image_platforms: tuple[Platform, ...] = ()
     """The platforms that can run the image, set by the manager when it pins the image. `platforms` overrides them."""
 
@@ -356,7 +358,8 @@ class TaskSpec(Message):
     registry_auth: str = ""
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
     built_image: str = ""
-    """The image name, without its digest, if a deploy built it and no registry can have it. Set by the managers."""
+    """The image name, without its digest, if a deploy built the image and so no registry can have it. Set by the
+    managers."""
 
     @property
     def pull_policy(self) -> str:
@@ -394,7 +397,7 @@ def attached(task: TaskSpec, wishes: Sequence[NetworkAttachmentSpec]) -> TaskSpe
 class ServiceMode(Message):
     kind: Literal["replicated", "global", "replicated-job", "global-job"] = "replicated"
     replicas: int = 1
-    """Replicated only."""
+    """The desired number of tasks. It applies only to replicated services."""
     max_concurrent: int = 1
     """Replicated jobs: tasks at the same time."""
     total_completions: int = 1
@@ -407,7 +410,7 @@ class UpdateConfig(Message):
     """Tasks updated at the same time; 0 is all."""
     delay: float = 0.0
     failure_action: Literal["pause", "continue", "rollback"] = "pause"
-    """`rollback` is for updates only: a failed rollback pauses."""
+    """What to do when the update fails. `rollback` is valid only for updates: a failed rollback pauses."""
     monitor: float | None = None
     """Seconds a task must survive to count as updated; None means 5."""
     max_failure_ratio: float = 0.0
@@ -423,12 +426,13 @@ class PortConfig(Message):
 
     target_port: int
     published_port: int = 0
-    """0 asks for one of 30000 to 32767 (ingress) or an ephemeral one (host)."""
+    """The port on the nodes. 0 requests an automatic port: from 30000 to 32767 in ingress mode, or an ephemeral port in
+    host mode."""
     protocol: Literal["tcp", "udp", "sctp"] = "tcp"
     publish_mode: Literal["ingress", "host"] = "ingress"
     name: str = ""
     host_ip: str = ""
-    """Address of the node to listen on; "" is every one."""
+    """The node's IP address to listen on; "" means all addresses."""
     app_protocol: str = ""
 
 
@@ -457,7 +461,7 @@ class CronSchedule(Message):
     """`x-pyswarm.schedule`: a job that runs on a cron schedule, with the rules of Kubernetes' CronJob."""
 
     schedule: str
-    """Five fields, or @hourly and the like."""
+    """A cron expression with five fields, or a macro such as @hourly."""
     time_zone: str = ""
     """IANA name; "" is UTC."""
     concurrency: Literal["allow", "forbid", "replace"] = "forbid"
@@ -473,7 +477,7 @@ class Autoscale(Message):
     min: int = 1
     max: int = 10
     cpu: float | None = None
-    """Target use as a fraction of the reservation (or of the limit): 0.7 is 70%."""
+    """The target CPU usage, as a fraction of the reservation (or of the limit): 0.7 is 70%."""
     memory: float | None = None
     metric: str = ""
     """One of AUTOSCALE_METRICS; "" for none."""
@@ -520,7 +524,7 @@ class Route(Message):
     certificate: str = ""
     """Name of the secret with the certificate chain in PEM."""
     key: str = ""
-    """Name of the secret with its private key in PEM; "" if the key is in `certificate`."""
+    """Name of the secret with the certificate's private key in PEM; "" if the key is in `certificate`."""
     https_redirect: bool = True
     """Whether plain HTTP requests are redirected to HTTPS instead of served."""
     max_body_size: int = 0
@@ -569,19 +573,21 @@ class ServiceSpec(Message):
     cron: CronSchedule | None = None
     autoscale: Autoscale | None = None
     volumes_per_slot: bool = False
-    """Whether each slot gets its own named volumes. A slot then starts only on the node that has them."""
+    """Whether each slot (replica) gets its own named volumes. A slot's task then starts only on the node that has its
+    volumes."""
     volumes_move_after: float | None = None
     """Seconds that a slot waits for the node with its volumes before it starts elsewhere with empty ones. None waits
     forever."""
     rebalance: str = ""
-    """"off", "gentle", or "" for the cluster's default."""
+    """Whether running tasks are moved to even out the nodes: "off", "gentle", or "" for the cluster's default."""
     stopped: bool = False
     """Whether a replicated service is stopped (`compose stop`). Its tasks stop and are not replaced; the slots and
     their last tasks remain, for inspection and for `compose start`."""
     pre_deploy: tuple[str, ...] = ()
     """A command that a stack deploy runs once, with the new spec, before it changes any service."""
     auto_update: float | None = None
-    """Seconds between checks of whether its image's tag has moved; None for none. It applies only in a stack."""
+    """Seconds between checks of whether the image's tag points to a new image; None disables automatic updates. It
+    applies only to services in a stack."""
     asked: str = ""
     """JSON with the parts of a Docker client's request that the other fields do not capture."""
     standalone: Literal["", "keep", "remove"] = ""
@@ -598,7 +604,7 @@ def domain_secrets(spec: ServiceSpec) -> list[str]:
 
 def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> ServiceSpec:
     """Apply the default order of a service with domains to its `update` and `rollback` settings: new tasks start first,
-    so that a task is always there to answer. A service that writes to a volume or bind mount is left unchanged."""
+    so that some task can always answer requests. A service that writes to a volume or bind mount is left unchanged."""
     writes = any(mount.type != "tmpfs" and not mount.read_only for mount in spec.task.container.mounts)
     if not spec.domains or writes:
         return spec
@@ -679,16 +685,17 @@ class BackupSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSpec(Message):
-    """A named volume. It lives on one node, unless each node is to have its own."""
+    """A named volume. Its data is on one home node, unless `per_node` gives each node its own volume."""
 
     name: str = ""
     labels: StrMap = field(default_factory=_map)
     driver: Driver = field(default_factory=lambda: Driver(name="local"))
     per_node: bool | None = None
-    """Whether each node that runs a task with this volume has its own. None follows the rules of
+    """Whether each node that runs a task with this volume has its own separate volume. None follows the rules of
     `manager.scheduler.volume_affinity`."""
     copies: int = 0
-    """Number of nodes that should have its data: its home and, above 1, others with a recent replica."""
+    """The number of nodes that should have the volume's data: its home node and, above 1, other nodes with a recent
+    replica."""
     every: float = 0.0
     """Seconds between replications; 0 means COPY_EVERY."""
     before: tuple[str, ...] = ()
@@ -697,8 +704,8 @@ class VolumeSpec(Message):
     after: tuple[str, ...] = ()
     """Command that runs in the same container afterwards."""
     failover: float | None = None
-    """Seconds that its home node must be unreachable before its services start from the newest replica. None means
-    manual failover only."""
+    """Seconds that the volume's home node must be unreachable before its services start from the newest replica. None
+    means manual failover only."""
     backup: BackupSpec | None = None
 
 
@@ -707,7 +714,7 @@ class SecretSpec(Message):
     name: str = ""
     labels: StrMap = field(default_factory=_map)
     data: bytes = b""
-    """At most 500 KB. Empty in every answer of the API."""
+    """The secret's content, at most 500 KB. Empty in every API response."""
     driver: Driver | None = None
     templating: Driver | None = None
 
@@ -717,7 +724,7 @@ class ConfigSpec(Message):
     name: str = ""
     labels: StrMap = field(default_factory=_map)
     data: bytes = b""
-    """At most 1,000 KB."""
+    """The config's content, at most 1,000 KB."""
     templating: Driver | None = None
 
 
@@ -737,7 +744,7 @@ class ExternalCA(Message):
     """Where requests are posted: https://host:port/api/v1/cfssl/sign"""
     protocol: str = "cfssl"
     ca_cert: str = ""
-    """PEM of the root that it signs with; "" means the cluster's current root."""
+    """The root certificate (PEM) that the external CA signs with; "" means the cluster's current root."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -791,7 +798,7 @@ class ClusterSpec(Message):
     heartbeat_grace: float = 3.0
     """Heartbeat periods missed before a node is DOWN."""
     node_cert_expiry: float = 7_776_000.0
-    """In seconds; the default is 90 days."""
+    """The validity of node certificates in seconds; the default is 90 days."""
     default_log_driver: Driver | None = None
     autolock: bool = False
     rebalance: Literal["off", "gentle"] = "off"
@@ -808,9 +815,10 @@ class ClusterSpec(Message):
     ui_cert: str = ""
     """The web UI's certificate chain in PEM; "" uses the node's own certificate."""
     ui_key: bytes = b""
-    """PEM of its key, encrypted at rest. Empty in every API response."""
+    """The private key of the web UI's certificate in PEM, encrypted at rest. Empty in every API response."""
     left: bool = False
-    """Whether a Docker client has left the swarm and may start a new one. See `NodeConfig.docker_swarm`."""
+    """Whether `docker swarm leave` was run on this single-node cluster, so that Docker's clients see no swarm and may
+    start a new one. See `NodeConfig.docker_swarm`."""
     raft: RaftSettings = field(default_factory=RaftSettings)
     ca_force_rotate: int = 0
     """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""

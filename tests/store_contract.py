@@ -99,7 +99,7 @@ class StoreContract:
         store = backing.connect()
         first = await store.commit([Put(task("t1"))])
         second = await store.commit([Put(at(task("t1", slot=1), first))])
-        with pytest.raises(StaleWrite, match=f"at version {second} now and was read at {first}") as caught:
+        with pytest.raises(StaleWrite, match=f"read at version {first}, .* to version {second}") as caught:
             await store.commit([Put(task("t2")), Put(at(task("t1", slot=2), first))])
         assert (caught.value.kind, caught.value.id) == ("task", "t1")
         assert await store.get("task", "t2") is None

@@ -23,14 +23,16 @@ from pyswarm.concurrency import filled, run_concurrently, until_first
 from pyswarm.remote import node_client
 
 CHUNK = 256 << 10
-"""Bytes passed on at a time. Smaller chunks wake the other side too often; larger ones fall out of the CPU cache."""
+"""The number of bytes forwarded at a time. Smaller chunks wake the receiver too often; larger ones fall out of the CPU
+cache."""
 BUFFER = 1 << 20
 """Socket buffer size in bytes, large enough that neither side waits for the other."""
 
 
 async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bool:
-    """Respond with an archive. Returns False, without responding, if the agent did not connect (older agents only
-    support messages). A failure before the first byte is a normal error response."""
+    """Respond with a tar archive of a container's files, which the agent writes to a dedicated socket. Returns False,
+    without responding, if the agent did not connect (older agents only support messages). A failure before the first
+    byte is a normal error response."""
     async with _meeting(call, asked) as (connection, answer):
         if connection is None:
             return False
@@ -52,7 +54,8 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
 
 
 async def write(call: Call, asked: WriteFiles) -> bool:
-    """Unpack the request body. Returns False, without reading it, if the agent did not connect (see `read`)."""
+    """Unpack the request body into a container, passing it to the agent over a dedicated socket. Returns False, without
+    reading the body, if the agent did not connect (see `read`)."""
     async with _meeting(call, asked) as (connection, answer):
         if connection is None:
             return False
@@ -63,8 +66,9 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
-    """Send the body, or lend the client's connection, to the helper (see `node_agent.archive.streams.handed_over`).
-    Forwarding a body takes as long as unpacking it."""
+    """Give the uploaded archive to the agent's archive helper, either by sending the body or by passing it the client's
+    socket (see `node_agent.archive.streams.handed_over`). The latter is faster, because forwarding a body takes as long
+    as unpacking it."""
     loop = asyncio.get_running_loop()
     with suppress(ConnectionError):  # the helper gave up, and the agent reports why
         try:
@@ -82,8 +86,8 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
 async def _meeting(
     call: Call, asked: ReadFiles | WriteFiles
 ) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
-    """Ask the agent to connect to a new socket. Yields its connection (None if it replied without connecting) and its
-    pending reply."""
+    """Ask the agent to connect to a new Unix socket for an archive transfer. Yields the agent's connection (None if it
+    replied without connecting) and its pending reply."""
     async with _listening(call.backend.config.run) as (name, listening):
         question = node_client.ask(call.client, replace(asked, socket=name))
         async with run_concurrently(question, _accepted(listening)) as (answer, coming):

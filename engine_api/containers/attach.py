@@ -28,7 +28,8 @@ from pyswarm.remote.terminal_session import Session, TerminalUser
 from pyswarm.specs import ContainerSpec
 
 LAST_WORDS = 1.0
-"""Seconds allowed, when a client leaves, for its input to reach the process and for the reply to come back."""
+"""Seconds allowed, when an attached client disconnects, for its last input to reach the process and for the process's
+reply to come back."""
 
 
 class Attached:
@@ -111,8 +112,8 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
 
 
 async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: ContainerSpec) -> None:
-    """Run the session until the process exits. If the container's stdin stays open, a client can also leave by closing
-    its own: `echo x | docker attach`."""
+    """Run an attach session until the process exits. If the container's stdin stays open, a client can also detach by
+    closing its own stdin, as in `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
         await talking
         return
@@ -124,7 +125,7 @@ async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: Contain
 
 
 class Heard:
-    """Wraps a client and counts the bytes sent to it on each stream."""
+    """Wraps an attached client, and counts the bytes sent to it on each stream."""
 
     def __init__(self, peer: TerminalUser) -> None:
         self._peer = peer

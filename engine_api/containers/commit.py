@@ -52,7 +52,7 @@ async def commit(call: Call) -> web.Response:
 
 
 def _merged(config: Json, asked: Json) -> Json:
-    """Merge the configuration that the client sent over the container's."""
+    """Return the container's configuration, overridden by the fields that the client sent."""
     found = {**config, **{name: value for name, value in asked.items() if value}}
     found["Env"] = [*as_texts(config.get("Env"), "Env"), *as_texts(asked.get("Env"), "Env")]
     for name in ("Labels", *_SETS):

@@ -110,8 +110,8 @@ async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
-    """Give anonymous volumes names, so that they last as long as the container. Those of an auto-remove container stay
-    unnamed and are removed with its task."""
+    """Give a container's anonymous volumes generated names, so that they last as long as the container. Those of an
+    auto-remove container stay unnamed and are removed with its task."""
     if spec.standalone == "remove":
         return spec
     ids, container = RandomIds(), spec.task.container
@@ -152,8 +152,8 @@ async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 async def linked(client: Client, links: Sequence[str], *, strict: bool = False) -> tuple[str, ...]:
-    """Resolve links to container names. A missing container is an error only on the default network (`strict`); on
-    other networks it is resolved when it appears."""
+    """Resolve `--link` entries to container names. A missing container is an error only on the default network
+    (`strict`); on other networks the link is resolved when the container appears."""
     found: list[str] = []
     for link in links:
         name, _, alias = link.partition(":")

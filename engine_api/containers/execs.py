@@ -137,7 +137,7 @@ async def _user_problem(client: Client, task: Task, user: str) -> str:
 
 
 def _told(argv: Sequence[str]) -> str:
-    """Format a command as Docker's events do, always with a space after the program."""
+    """Format a command as Docker's exec events do, always with a space after the program's name."""
     return f"{argv[0]} {' '.join(argv[1:])}"
 
 

@@ -1,8 +1,8 @@
 """Stores the parts of a create request that a container's spec cannot express. Pure.
 
-`inspect` must return what was passed to `create`, whatever became of it: which port was exposed, whether the restart
-policy was `always` or `unless-stopped`, how a tmpfs was written. Nothing is stored if the spec already yields the same
-value."""
+`inspect` must return what was passed to `create`, even where the spec does not keep it: which port was exposed, whether
+the restart policy was `always` or `unless-stopped`, how a tmpfs was written. Nothing is stored if the spec already
+yields the same value."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ CONFIG = (
     *("ArgsEscaped", "AttachStderr", "AttachStdin", "AttachStdout", "ExposedPorts", "MacAddress"),
     *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "StopTimeout", "Volumes"),
 )
-"""Config fields that belong to the container itself. The others are merged from the image's and the client's values."""
+"""The Config fields that come only from the container itself. The other fields are merged from the image's and the
+client's values."""
 
 
 DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
@@ -27,8 +28,8 @@ ENDPOINT = ("IPAMConfig", "Links")
 
 
 def leftover(body: Json, shown: Json) -> str:
-    """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` would not show; "" if there are
-    none."""
+    """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` could not reconstruct from the
+    container's spec; "" if there are none."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
     spelled = {name.lower(): name for name in shown["HostConfig"]}
@@ -57,7 +58,8 @@ def leftover(body: Json, shown: Json) -> str:
 
 
 def _unknown_test(body: Json, shown: Json) -> Json:
-    """Return the health check as it was sent if the spec disables it, because its test is of an unknown kind."""
+    """Return the health check as the client sent it if its test is of an unknown kind. The spec disables such a check,
+    but `inspect` must still show it."""
     asked, stored = (cast("Json", each.get("Healthcheck") or {}).get("Test") for each in (body, shown))
     return {"Healthcheck": body["Healthcheck"]} if asked and stored == ["NONE"] != asked else {}
 
@@ -93,8 +95,8 @@ def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
 
 
 def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
-    """Restore the options that binds were created with, and drop `Tmpfs` entries, which Docker does not list as
-    mounts."""
+    """Return the container's Mounts for `inspect`: with the options that its binds were created with, and without
+    `Tmpfs` entries, which Docker does not list as mounts."""
     binds = (text.split(":") for text in host.get("Binds") or ())
     modes = {normpath(parts[1]): parts[2] for parts in binds if len(parts) == 3}
     return [
@@ -110,7 +112,7 @@ def exposed(kept: str) -> Collection[str]:
 
 
 def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
-    """Return the stored fields with the client's settings for a newly connected network added."""
+    """Return a container's stored extra fields, with the client's settings for a newly connected network added."""
     given = {
         name: _different({each: (body or {}).get(each) for each in ENDPOINT}, {})
         for name, body in endpoint.items()
@@ -123,7 +125,8 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
-    """Update the stored fields after a HostConfig change. `shown` is what the spec now yields for them."""
+    """Return a container's stored extra fields after `docker update` changed its HostConfig. `shown` has the values
+    that the updated spec yields for the changed fields."""
     rest = without(kept, changes.keys())
     more: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
     more["HostConfig"] |= _different(changes, shown)
@@ -131,12 +134,13 @@ def updated(kept: str, changes: Json, shown: Json) -> str:
 
 
 def says(kept: str, name: str) -> bool:
-    """Return whether a HostConfig field is stored."""
+    """Return whether a container's stored extra fields include this HostConfig field."""
     return bool(kept) and name in json.loads(kept)["HostConfig"]
 
 
 def without(kept: str, names: Collection[str]) -> str:
-    """Drop these HostConfig fields from the stored ones, after a change that the spec now reflects."""
+    """Remove these HostConfig fields from a container's stored extra fields, after a change that its spec now
+    reflects."""
     if not kept:
         return ""
     more = json.loads(kept)

@@ -12,12 +12,13 @@ from contextlib import contextmanager
 from engine_api.http.request import Call
 
 HELD = 16 << 20
-"""Bytes buffered for a follower that is not reading yet."""
+"""The number of log bytes buffered for a client that follows a log but is not reading yet."""
 PATIENCE = 10.0
-"""Maximum number of seconds that a removal waits."""
+"""The maximum number of seconds that a container's removal waits for clients that follow its log."""
 
 _FOLLOWERS: dict[asyncio.Future[None], str] = {}
-"""Maps a future, which completes when a follower is done, to its container's id."""
+"""The clients that follow a log. Maps a future, which completes when the client has received everything, to its
+container's id."""
 
 
 @contextmanager
@@ -34,6 +35,6 @@ def following(call: Call, id: str) -> Generator[None]:
 
 
 async def served(id: str) -> None:
-    """Wait until an exited container's whole log has been sent to its followers."""
+    """Wait until an exited container's whole log has been sent to the clients that follow it."""
     if ends := [over for over, its in _FOLLOWERS.items() if its == id]:
         await asyncio.wait(ends, timeout=PATIENCE)

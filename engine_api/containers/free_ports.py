@@ -1,5 +1,5 @@
-"""Handles `docker run -p 18000-18010:80` by picking the first port of the range that is free on the container's
-machine, which is this one."""
+"""Handles `docker run -p 18000-18010:80` by picking the first port of the range that is free on this machine, where the
+container runs."""
 
 from __future__ import annotations
 

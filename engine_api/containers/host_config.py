@@ -339,7 +339,8 @@ def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
 
 
 def _check_drivers(mounts: Sequence[Mount], usual: str) -> None:
-    """Raise Invalid for a volume whose driver no node has. Storing it locally instead would lose its data."""
+    """Raise Invalid for a volume whose driver no node has. Falling back to the local driver would put its data in the
+    wrong place."""
     for mount in mounts:
         name = (mount.volume_driver.name if mount.volume_driver is not None else "") or usual
         if mount.type == "volume" and name not in ("", "local"):
@@ -454,7 +455,8 @@ _UNSAID: Mapping[str, Any] = {
     "DeviceRequests": None,
     **dict.fromkeys(("CpuCount", "CpuPercent", "IOMaximumIOps", "IOMaximumBandwidth"), 0),
 }
-"""Fields that are always present but not represented in the spec. A client's values for them are stored in `asked`."""
+"""The HostConfig fields that Docker always shows but that the spec does not represent. A client's values for them are
+stored in `ServiceSpec.asked`."""
 
 
 def host_config(

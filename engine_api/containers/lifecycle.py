@@ -48,8 +48,8 @@ from pyswarm.status.container_state import LIVE, began
 NO_BODY = 7
 """Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""
 OF_CONTAINER = "pyswarm.container"
-"""Label on a config that holds a file which an earlier release copied into a container before its start. The value is
-the container's id."""
+"""Label on a config that holds a file from `docker cp`. Earlier releases stored files this way if the container had not
+started yet. The value is the container's id."""
 
 
 # ------------------------------------------------------------------------------------------- start
@@ -65,7 +65,7 @@ async def start(call: Call) -> web.Response:
         raise Conflict("cannot start a paused container, try unpause instead")
     if container.running:
         return done(304)
-    service = standalone_service(container, "its service starts it")
+    service = standalone_service(container, "the service starts its containers automatically")
     await begin(call, container, service)
     return done(204)
 
@@ -149,8 +149,8 @@ async def stop(call: Call) -> web.Response:
 
 
 async def discard_if_over(client: Client, container: Container) -> None:
-    """Remove an auto-remove container if it has exited. Otherwise it lingers, for clients that request its logs and
-    exit code slightly late."""
+    """Remove an auto-remove (`--rm`) container now if it has exited. Without this call it is kept for a moment, for
+    clients that request its logs and exit code slightly late."""
     if container.service is not None and container.auto_remove:
         now = await refreshed(client, container.service)
         if now.state == "exited":
@@ -227,19 +227,24 @@ async def restart(call: Call) -> web.Response:
     """Restart a container in place, keeping its writable layer. A stopped container is started."""
     container = await find(call.client, call.part("id"))
     if not container.running:
-        await begin(call, container, standalone_service(container, "its service starts it"))
+        await begin(
+            call, container, standalone_service(container, "the service starts its containers automatically")
+        )
         return done(204)
     task = live(container)
     question = Restart(task=task.id, timeout=_grace(call), signal=_stop_signal(call))
     try:
         await node_client.ask(call.client, question, node=task.node_id)
     except Unavailable:
-        # An agent that has restarted since cannot do it in place. The container's files are kept either way.
+        # An agent that has restarted since the container started cannot restart it in place. The container's files are
+        # kept either way.
         if container.service is None or container.auto_remove or container.older:
             raise
         await _stop(call.client, container, _grace(call), call.text("signal"))
         container = await refreshed(call.client, container.service)
-        await begin(call, container, standalone_service(container, "its service starts it"))
+        await begin(
+            call, container, standalone_service(container, "the service starts its containers automatically")
+        )
         return done(204)
     await seen(call.client, task, lambda now: now.started_at != task.status.started_at)
     return done(204)
@@ -267,7 +272,9 @@ async def rename(call: Call) -> web.Response:
     if name == container.name:
         raise Invalid("Renaming a container with the same name as its current name")
     naming.check(name)
-    service = standalone_service(container, "it is named after its service")
+    service = standalone_service(
+        container, "a service's containers are named after the service, and cannot be renamed"
+    )
     async with naming.taking(call.client, name):
         await call.client.amend(service, lambda spec: replace(spec, name=name))
     return done(204)
@@ -282,7 +289,7 @@ async def unlink(call: Call) -> web.Response:
     if not parent:
         raise Conflict("Conflict, cannot remove the default link name of the container")
     container = await find(call.client, parent)
-    service = standalone_service(container, "its service has no links")
+    service = standalone_service(container, "a service's containers have no links")
     kept = tuple(each for each in container.spec.container.links if each.rpartition(":")[2] != alias)
     if len(kept) == len(container.spec.container.links):
         raise NotFound(f"Cannot get link {alias} of container {parent}")

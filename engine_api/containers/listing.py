@@ -51,8 +51,8 @@ async def ls(call: Call) -> web.StreamResponse:
 async def _in_parts(
     client: Client, services: Sequence[Service], page: ListResponse
 ) -> AsyncIterator[Sequence[Container]]:
-    """Yield the containers of each page of tasks. Standalone containers come with the last page, since their tasks may
-    span several."""
+    """Yield the containers in batches, one for each page of tasks. Standalone containers come with the last batch,
+    since their tasks may span several pages."""
     standalone = {each.id for each in services if each.spec.standalone}
     runs: list[Task] = []
     while page.next:
@@ -67,7 +67,8 @@ def _place(container: Container) -> Place:
 
 
 class _Choice:
-    """Selects the containers that a request asks for. It must be shown all containers, in any order."""
+    """Selects the containers that a `docker ps` request asks for. Every container must be passed to it, in any
+    order."""
 
     def __init__(self, call: Call, node: str) -> None:
         """If `node` is set, only that node's containers are selected."""
@@ -78,7 +79,7 @@ class _Choice:
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._between = Between(self._pairs)
         self.most = None if self._between.named else self._limit
-        """The maximum number of containers per page, newest first, that can be in the result."""
+        """How many containers of each page, newest first, can be in the result at most."""
         self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
 
     def takes(
@@ -95,7 +96,8 @@ class _Choice:
         return self._all or state in LIVE
 
     def among(self, taken: Sorted) -> Iterator[bytes]:
-        """Apply `before`, `since` and the limit. Raises NotFound if they name an unknown container."""
+        """Apply the `before` and `since` filters and the limit to the selected containers. Raises NotFound if a filter
+        names an unknown container."""
         first, last = self._between.bounds()
         return islice((entry for place, entry in taken if first < place < last), self._limit)
 

@@ -68,8 +68,8 @@ def live(container: Container) -> Task:
 
 
 def no_image(name: str) -> PyswarmError:
-    """Return Docker's error for an image name that does not resolve here. NotFound makes Docker's clients pull the
-    image."""
+    """Return Docker's error for an image that this node does not have. It is a NotFound, which makes Docker's clients
+    pull the image."""
     try:
         parse(name)
     except Invalid as error:
@@ -78,7 +78,8 @@ def no_image(name: str) -> PyswarmError:
 
 
 async def image_of(client: Client, container: Container) -> Json:
-    """Inspect a container's image on its node or, failing that, on this one. Returns {} if neither has it."""
+    """Inspect a container's image on the container's node or, failing that, on this manager's node. Returns {} if
+    neither has it."""
     here = container.task.node_id if container.task is not None else ""
     for node in dict.fromkeys((here, "")):
         if found := await _known(client, view.image_name(container), node):
@@ -163,8 +164,8 @@ async def followed(client: Client, container: Container, request: LogsRequest) -
 
 
 async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    """Like `followed`, but yields fragments before they are joined into lines, so that a partial last line is not
-    lost."""
+    """Yield a container's log like `followed`, but as fragments that are not yet joined into lines, so that a partial
+    last line is not lost."""
     read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
         [_until_its_end(client, container, read(replace(request, follow=True)))] if container.running else []

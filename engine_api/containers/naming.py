@@ -21,8 +21,8 @@ def check(name: str) -> None:
 
 @asynccontextmanager
 async def taking(client: Client, name: str) -> AsyncGenerator[None]:
-    """Wrap code that gives a container a name. A Conflict is reworded to name the container that holds it, in the text
-    that tools match on."""
+    """Wrap code that gives a container a name. If the name is taken, the Conflict is reworded to Docker's text, which
+    tools match on and which names the container that has the name."""
     try:
         yield
     except Conflict:

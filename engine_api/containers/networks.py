@@ -111,7 +111,7 @@ async def _attach(
         )
         more = extra_fields.with_endpoint(spec.asked, endpoint or {})
         if not networks and mode != own.network_mode:
-            # Unlike a container created without a network, it can be connected again.
+            # Unlike a container that was created with `--network none`, a disconnected one can be connected again.
             usual = network_mode(container, (network.spec.name,))
             more = extra_fields.updated(more, {"NetworkMode": usual}, {})
         return replace(spec, asked=more, task=replace(spec.task, networks=networks, container=inner))

@@ -8,8 +8,8 @@ from pyswarm.objects import Service
 
 
 def standalone_service(container: Container, hint: str) -> Service:
-    """Return the service behind a standalone container. For a service's container, raises Conflict with the hint
-    `hint`."""
+    """Return the service record that represents a standalone container. For a container that belongs to a Swarm
+    service, raises Conflict with `hint` appended to the message."""
     if container.service is None:
         assert container.task is not None, "a container is a service or a task"
         raise Conflict(
@@ -19,9 +19,11 @@ def standalone_service(container: Container, hint: str) -> Service:
 
 
 def changeable(container: Container, hint: str) -> Service:
-    """Like `standalone_service`, to change a running container. Raises Conflict if an earlier release started it."""
+    """Return the service record of a standalone container (see `standalone_service`), in order to change the container
+    while it runs. Raises Conflict if an earlier release of pyswarm started it."""
     if container.older:
         raise Conflict(
-            f"container {container.name} was started by an earlier release: stop and start it first"
+            f"container {container.name} was started by an earlier release of pyswarm, and cannot be changed "
+            "while it runs: stop and start it first"
         )
     return standalone_service(container, hint)

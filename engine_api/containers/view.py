@@ -74,7 +74,7 @@ class Container:
 
     @property
     def asked(self) -> str:
-        """See `ServiceSpec.asked`."""
+        """Return the parts of the client's create request that the spec does not capture (see `ServiceSpec.asked`)."""
         return self.service.spec.asked if self.service is not None else ""
 
     @property
@@ -94,12 +94,12 @@ class Container:
 
     @property
     def running(self) -> bool:
-        """Return whether it has processes, even paused ones."""
+        """Return whether the container has processes, even paused ones."""
         return self.state in ("running", "paused")
 
     @property
     def node(self) -> str:
-        """Return the id of its node."""
+        """Return the id of the container's node."""
         if self.task is not None:
             return self.task.node_id
         places = [each.partition("==") for each in self.spec.placement.constraints]
@@ -107,8 +107,8 @@ class Container:
 
     @property
     def older(self) -> bool:
-        """Return whether it is a standalone container still running from a release in which its files belonged to its
-        task."""
+        """Return whether this is a standalone container that an earlier release started and that is still running. Its
+        writable layer then belongs to its task, not to the container."""
         return (
             self.service is not None
             and self.task is not None
@@ -117,7 +117,7 @@ class Container:
         )
 
     def reference(self) -> ContainerReference:
-        """Return the arguments that identify it in node commands."""
+        """Return the arguments that identify the container in node commands."""
         if self.service is None or self.older:
             return {"task": self.task.id if self.task is not None else self.id}
         run = Task(
@@ -282,7 +282,8 @@ def _names(container: Container, first: Iterable[str]) -> list[str]:
 
 
 def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[str, Json]:
-    """Return the endpoints as API versions before 1.45 show them, with the default DNS names among the aliases."""
+    """Return the container's network endpoints as API versions before 1.45 show them, with the default DNS names among
+    the aliases."""
     return {
         name: place
         if name in (host_config.DEFAULT_NETWORK, *OWN_NETWORKS)
@@ -322,7 +323,8 @@ def _endpoint(
 
 
 def _fingerprint(network: str, place: NetworkAttachment) -> str:
-    """Return an endpoint id as long as Docker's. Some clients treat a missing one as not connected."""
+    """Return a synthetic endpoint id of the same length as Docker's. Some clients treat an endpoint without an id as
+    not connected."""
     return hashlib.sha256(f"{network} {place.mac_address} {place.addresses}".encode()).hexdigest()
 
 
@@ -341,7 +343,8 @@ def mount_point(mount: Mount) -> dict[str, Any]:
 
 
 def with_places(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
-    """Fill in each volume's source directory, which is at the same path below `state` on every node."""
+    """Fill in each volume's source directory in an `inspect` response. It is at the same path below the state directory
+    (`state`) on every node."""
     mounts = [
         {**each, "Source": f"{state}/agent/volumes/{each['Name']}/_data"} if each.get("Name") else each
         for each in shown["Mounts"]
@@ -523,7 +526,7 @@ _BLOCK_FIGURES = (
     *("io_serviced_recursive", "io_queue_recursive", "io_service_time_recursive", "io_wait_time_recursive"),
     *("io_merged_recursive", "io_time_recursive", "sectors_recursive"),
 )
-"""Docker also reports these as null on cgroup v2."""
+"""The block I/O statistics that are reported as null, as Docker also does on cgroup v2."""
 _NOTHING = ContainerStats(task_id="")
 
 

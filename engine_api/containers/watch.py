@@ -35,7 +35,8 @@ class BadCommand(NotStarted, Invalid):
 
 
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
-    """Stream the existing objects that match, then every change to them."""
+    """Stream events for the existing objects of a kind that match the filter `key=id`, then for every change to
+    them."""
     return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 

@@ -19,7 +19,7 @@ from pyswarm.images.references import familiar, parse
 from pyswarm.objects import Network
 
 Told = tuple[str, str, str, Mapping[str, str]]
-"""An event's type, action, id and attributes."""
+"""The content of a local event: its type, action, object id and attributes."""
 KEPT = 256
 """Number of events kept for clients that request past events; the same as in Docker."""
 
@@ -66,7 +66,7 @@ def in_container(call: Call, container: Container, action: str, **attributes: st
 
 
 def tell(call: Call, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
-    """Publish an event for any other action on this node."""
+    """Publish a Docker event for an action on this node that concerns neither a container nor an image."""
     now = call.backend.clock.now()
     call.request.app[KEY].tell(message(kind, action, id, attributes, now, "local"))
 
@@ -135,7 +135,7 @@ ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[Told]]] = {
     ("POST", "/volumes/prune"): _pruned("volume"),
     ("POST", "/build/prune"): _pruned("builder"),
 }
-"""Derives events from a successful response, for routes whose response shows what was done."""
+"""For routes whose response shows what was done: the function that derives Docker events from a successful response."""
 
 
 def answered(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:

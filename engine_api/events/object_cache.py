@@ -21,12 +21,13 @@ class Memory:
         self._names: dict[str, tuple[str, str]] = {}
         """Kind and name by object id."""
         self._own: dict[str, Service] = {}
-        """The services that are standalone containers."""
+        """The services that represent standalone containers."""
         self._networks: dict[str, Network] = {}
         self.begun = False
         """Whether the initial snapshot is complete, so that any further object is new."""
         self.cut = False
-        """Whether the leader was lost since then, in which case the next snapshot is compared with the cache."""
+        """Whether the connection to the leader was lost after the initial snapshot. The next snapshot is then compared
+        with the cache, to find missed changes."""
         self._found: set[str] = set()
 
     async def recall(self, client: Client) -> None:

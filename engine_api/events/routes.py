@@ -22,9 +22,10 @@ from pyswarm.errors import Invalid, Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
 EARLIEST = 1e-6
-"""A time before all events, other than the 0 that means none."""
+"""A timestamp earlier than all events. It is not 0, because 0 means that no past events are wanted."""
 PAST = 30.0
-"""The most seconds to wait for the cluster's past events, so that they can be merged in order with this process's."""
+"""The maximum number of seconds to wait for the cluster's past events, so that they can be merged in order with the
+events that this process recorded."""
 
 
 async def events(call: Call) -> web.StreamResponse:
@@ -84,9 +85,9 @@ async def _until(past: deque[Message], moment: float, write: Callable[[Message],
 
 
 async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:
-    """Yield the events of the cluster's objects, across leader changes. The first message is empty and marks the point
-    from which nothing is missed. If `node` is set, the containers of other nodes are left out. `replayed` is
-    set after the past events."""
+    """Yield the Docker events for the cluster's objects, resuming after leader changes. The first message is empty, and
+    marks the point from which no event is missed. If `node` is set, the containers of other nodes are left out. The
+    event `replayed` is set once the past events have been yielded."""
     since, until = _since(call), call.moment("until")
     memory, retries = Memory(node), RetryWindow()
     if since:

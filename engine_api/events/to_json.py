@@ -163,8 +163,9 @@ def _of_container(
 def _taken_away(
     container: Container, networks: Mapping[str, Network], time: float, *, signalled: bool
 ) -> list[Message]:
-    """Return the events for a container whose record is removed as it exits, so that its exit code is unknown. Assumes
-    that it died of the signal sent: SIGKILL for a standalone container, the stop signal for a service's."""
+    """Return the events for a container whose record was removed as it exited, so that its exit code is unknown. The
+    container is assumed to have died of the signal that it was sent: SIGKILL for a standalone container, and the stop
+    signal for a service's container."""
     assert container.task is not None, "a container that ran has a task"
     signal = SIGKILL if container.service is not None else _stop_signal(container)
     task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
@@ -227,7 +228,8 @@ def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, s
 
 
 def _steps(container: Container, stage: str, *, signalled: bool) -> Sequence[str]:
-    """Return Docker's event actions for a container entering a stage. `signalled`: its `kill` was sent earlier."""
+    """Return Docker's event actions for a container entering a lifecycle stage. `signalled` means that its `kill` event
+    was already sent."""
     status = container.status
     if stage == "create" and container.service is not None:
         return ()  # its create event was sent when its record was created

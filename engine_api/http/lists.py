@@ -42,14 +42,16 @@ async def sent_in_parts(call: Call, entries: Iterator[bytes]) -> web.StreamRespo
 
 
 class Entries(Generic[*Sources]):
-    """Caches the encoded result of a pure function for each object, since tools poll often and little changes."""
+    """Caches each object's JSON-encoded list entry, since tools poll often and little changes. An entry is a pure
+    function of its source objects."""
 
     def __init__(self, make: Callable[[*Sources], object]) -> None:
         self._make = make
         self._known: dict[str, tuple[tuple[*Sources], bytes]] = {}
 
     def of(self, id: str, *sources: *Sources) -> bytes:
-        """Return the encoded entry. The caller must not modify `sources` afterwards."""
+        """Return the JSON-encoded list entry for an object, from the cache if its `sources` are unchanged. The caller
+        must not modify `sources` afterwards."""
         known = self._known.get(id)
         if known is None or known[0] != sources:
             if len(self._known) >= IN_MEMORY:
@@ -59,7 +61,8 @@ class Entries(Generic[*Sources]):
 
 
 class Sorted:
-    """Sorts entries by position. Large numbers spill to an unnamed temporary database, which `close` deletes."""
+    """Sorts list entries by a sort key. If there are many, they spill to an unnamed temporary database, which `close`
+    deletes."""
 
     def __init__(self) -> None:
         self._few: list[tuple[Place, bytes]] = []

@@ -1,4 +1,4 @@
-"""Limits a per-node agent's view to its own node.
+"""Limits what the Docker socket shows to a global service's container to the containers of its own node.
 
 A manager's socket shows the containers of the whole cluster. A log shipper or metrics agent runs as a global service
 and expects dockerd's view, or it would report every container once per node."""

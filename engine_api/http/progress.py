@@ -32,7 +32,8 @@ async def told(
     *,
     begun: bool = False,
 ) -> web.StreamResponse:
-    """Run `work` and stream the JSON lines that `lines` produces from it."""
+    """Run `work`, and stream its progress and result to the client as Docker's JSON lines (see `lines` and
+    `stream`)."""
     return await stream(call, lines(work, line, last), worded, begun=begun)
 
 

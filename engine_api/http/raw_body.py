@@ -12,7 +12,8 @@ from contextlib import contextmanager
 from aiohttp import hdrs, web
 
 KEPT = 4 << 20
-"""Maximum bytes recorded. The HTTP server stops reading at a fraction of this while no handler reads the body."""
+"""The maximum number of bytes of an upload that are recorded. The HTTP server stops reading at a fraction of this while
+no handler reads the body."""
 _UPLOAD = b"PUT "
 _LENT = web.RequestKey("lent", bool)
 
@@ -23,7 +24,7 @@ class Recorder(asyncio.Protocol):
     def __init__(self, server: asyncio.Protocol) -> None:
         self._server = server
         self.upload: bytearray | None = bytearray()
-        """The bytes received since the last response, or None if they are not an upload from its first byte."""
+        """The bytes received since the last response, or None if they are not the start of an upload."""
         self.connection_made, self.connection_lost = server.connection_made, server.connection_lost
         self.pause_writing, self.resume_writing = server.pause_writing, server.resume_writing
         self.eof_received = server.eof_received
@@ -42,8 +43,8 @@ def _recorder(request: web.Request) -> Recorder | None:
 
 
 async def answering(request: web.Request, response: web.StreamResponse) -> None:
-    """Reset the recording before each response, since the next bytes belong to another request. If another program has
-    read the body from the socket (see `lent`), close the connection instead."""
+    """Reset the recording before each response, since the next bytes belong to another request. If another process has
+    read the body directly from the socket (see `lent`), close the connection instead."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:
@@ -52,8 +53,8 @@ async def answering(request: web.Request, response: web.StreamResponse) -> None:
 
 @contextmanager
 def lent(request: web.Request) -> Generator[tuple[bytes, int] | None]:
-    """Lend the connection of a chunked upload. Yields the raw body received so far and the descriptor from which to
-    read the rest, or None if the body must be read normally."""
+    """Let another process read a chunked upload directly from the client's socket. Yields the raw body received so far
+    and the descriptor from which to read the rest, or None if the body must be read normally."""
     recorder, transport = _recorder(request), request.transport
     upload = recorder.upload if recorder is not None else None
     head, _, body = bytes(upload or b"").partition(b"\r\n\r\n")

@@ -32,7 +32,7 @@ _NO = ("", "0", "no", "false", "none")
 
 Pairs = tuple[tuple[str, str], ...]
 CLIENT = web.RequestKey("client", Client)
-"""The control API client that acts as the request's sender."""
+"""The key under which a request stores the control API client that acts as its sender."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,8 @@ class Call:
         return moment(self.text(name), self.backend.clock.now())
 
     async def current(self, cls: type[ObjectT]) -> ObjectT:
-        """Fetch the object named in the path, and check its version with `as_read`."""
+        """Fetch the object named in the URL path, and check that the request's `version` parameter matches its current
+        version (see `as_read`)."""
         return self.as_read(await self.client.get(cls, self.part("id")))
 
     def as_read(self, found: ObjectT) -> ObjectT:
@@ -118,7 +119,8 @@ class Call:
             raise Invalid(f"invalid version {version!r}: use the Version.Index that inspect shows")
         if int(version) != found.meta.version:
             raise Conflict(
-                f"update out of sequence: version {version} was read, {found.meta.version} is current"
+                f"update out of sequence: version {version} was read, {found.meta.version} is current: "
+                "inspect the object again and retry"
             )
         return found
 
@@ -165,17 +167,22 @@ class Call:
             # Docker's clients use the URL-safe alphabet, with or without padding.
             found = json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)) or b"{}")
         except (binascii.Error, ValueError):
-            raise Invalid(f"{header} must be base64url of JSON: see `docker login`") from None
+            raise Invalid(
+                f"{header} must be base64url of JSON credentials, as Docker's client sends after `docker login`"
+            ) from None
         if found is None:  # Go's nil map
             return {}
         if not isinstance(found, dict):
-            raise Invalid(f"{header} must hold a JSON object: see `docker login`")
+            raise Invalid(
+                f"{header} must hold a JSON object with credentials, as Docker's client sends after `docker login`"
+            )
         return cast("Mapping[str, Any]", found)
 
 
 @lru_cache(maxsize=64)
 def _speaking_for(own: Client, person: Peer) -> Client:
-    """Return the same client for all of a user's requests, so that caches keyed by client stay valid."""
+    """Return a control API client that acts as this user. It is the same object for all of the user's requests, so that
+    caches keyed by client stay valid."""
     return own.speaking_for(person)
 
 

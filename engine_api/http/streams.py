@@ -79,7 +79,7 @@ class Connection:
         return await self._reader.read(CHUNK)
 
     def close(self) -> Taken:
-        """Close the connection and return the response for the handler to return."""
+        """Close the connection, and return the placeholder response that the handler must return."""
         self._writer.close()
         return Taken()
 
@@ -96,7 +96,7 @@ class Socket:
             await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
-        """See `pyswarm.remote.terminal_session.TerminalUser`."""
+        """Read the client's next input, or b"" at its end (see `pyswarm.remote.terminal_session.TerminalUser`)."""
         message = await self._socket.receive()
         if message.type is WSMsgType.TEXT:
             return str(message.data).encode()

@@ -33,7 +33,8 @@ _WORDS = (
         r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
     ),
 )
-"""Pairs of buildah's errors, which reveal the agent's directories, and Docker's equivalents."""
+"""Pairs of a pattern for a buildah error and Docker's equivalent text. buildah's own text would reveal the agent's
+directories."""
 _PLAIN = "\x1b[0m"
 """ANSI sequence that resets the color."""
 _LIMITS = (
@@ -107,8 +108,8 @@ def failed(text: str) -> str:
 
 
 def printed(text: str) -> Line | None:
-    """Convert a line of buildah's output to Docker's format. Returns None for its closing lines, which use internal
-    names."""
+    """Convert a line of buildah's output to Docker's format. Returns None for buildah's final lines, which show
+    internal image names."""
     if _LAST.match(text):
         return None
     if text.startswith(RED):

@@ -28,8 +28,8 @@ _IDLE = ("/sbin/docker-init", "-P")
 
 @asynccontextmanager
 async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage]:
-    """Yield the build request with its network resolved for this manager's node, valid during the build. Raises
-    NotFound for an unknown network or container."""
+    """Yield the build request with its `--network` resolved for this manager's node. The result is valid only within
+    the context. Raises NotFound for an unknown network or container."""
     if asked.network in _USUAL:
         yield asked
         return

@@ -54,7 +54,7 @@ async def ls(call: Call) -> web.Response:
 
 
 def with_virtual_size(call: Call, image: Image) -> Image:
-    """Add the field that API versions before 1.44 have, and remove it for later ones."""
+    """Return the image with the field `VirtualSize` for API versions before 1.44, and without it for later versions."""
     current = {name: value for name, value in image.items() if name != "VirtualSize"}
     return (
         {**current, "VirtualSize": image.get("Size", 0)}
@@ -164,8 +164,8 @@ def _conflict(name: str, image: Image, users: Sequence[Container], *, forced: bo
 
 
 async def _refuse_if_awaited(call: Call, name: str, image: Image) -> None:
-    """Raise Conflict if the image belongs to a container that was never started, which its node does not know about
-    yet."""
+    """Raise Conflict if the image is used by a container that was created but never started. The node cannot check
+    this, because it does not know such a container yet."""
     for each in await _users(call, image, ()):
         assert each.service is not None, "without tasks, only standalone containers are found"
         if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:

@@ -47,7 +47,8 @@ async def stream(
 ) -> web.StreamResponse:
     """Stream logs. A short log without `follow` is sent together with the headers, as dockerd does, because some
     clients do not wait for more. Read errors are reported at the end, since clients stop at an error. With `runs`, the
-    tasks are runs of one container: a line never continues across tasks, and `details` are that container's."""
+    tasks are the successive runs of one standalone container: a line then never continues from one task to the next,
+    and `details` describes that container."""
     kind = media_type(call.request.path, terminal=tty)
     response = await begun(call, kind) if wanted.follow else None
     warnings: list[str] = []
@@ -128,7 +129,7 @@ class Lines:
         return b"".join(parts)
 
     def _piece(self, task_id: str, stream: str, data: bytes) -> bytes:
-        """Return the line that this fragment completes, or nothing if the line continues."""
+        """Return the whole log line if this fragment completes one, or nothing if the line continues."""
         data = self._begun.pop((task_id, stream), b"") + data
         if data[-1:] == b"\n" or len(data) > LONGEST_LINE:
             return data if self._tty else framed(stream, data)

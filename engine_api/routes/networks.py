@@ -26,7 +26,7 @@ OWN = {
     name: Network(id=name, spec=NetworkSpec(name=name, driver=Driver(name=driver), scope="local"))
     for name, driver in (("host", "host"), ("none", "null"))
 }
-"""Clients look these up before using them in a service."""
+"""The predefined networks `host` and `none`. Clients look them up before using them in a service."""
 PREDEFINED = (*OWN, DEFAULT_NETWORK)
 
 
@@ -54,7 +54,7 @@ def _seen(network: Network, scope: str = "local") -> Network:
 
 
 def _fits(own: Network, filters: Pairs) -> bool:
-    """Return whether a network without labels passes the filters."""
+    """Return whether a predefined network, which has no labels, passes the filters."""
     facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
     return met(
         by_key(filters),
@@ -71,7 +71,7 @@ async def inspect(call: Call) -> web.Response:
         found = _seen(await call.client.get(Network, name), "swarm" if scope == "swarm" else "local")
     # Services can use any network, so all count as swarm-scoped
     if scope not in ("", "swarm", found.spec.scope):
-        raise NotFound(f"network {name} not found in the scope {scope}: it is in {found.spec.scope}")
+        raise NotFound(f"network {name} not found in the scope {scope}: its scope is {found.spec.scope}")
     services, tasks = await call.client.services(), await call.client.tasks([("desired-state", "running")])
     on_it = None
     if call.flag("verbose"):

@@ -95,7 +95,7 @@ class Layers:
         return _layer(id, self._words.moving, current, total)
 
     def rest(self) -> list[Line]:
-        """Mark all remaining layers as complete."""
+        """Return the progress lines that mark all remaining layers as complete."""
         return [_layer(id, self._words.done) for id in self._open]
 
 

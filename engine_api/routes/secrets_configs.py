@@ -19,7 +19,7 @@ T = TypeVar("T", Secret, Config)
 
 @dataclass(frozen=True, slots=True)
 class Payload(Generic[T]):
-    """The handlers that secrets and configs share, parameterized by their differences."""
+    """The route handlers that secrets and configs share. Its fields hold what differs between the two kinds."""
 
     kind: Literal["secret", "config"]
     cls: type[T]

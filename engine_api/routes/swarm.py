@@ -83,7 +83,8 @@ async def unlock(call: Call) -> web.Response:
 
 
 async def join(call: Call) -> web.Response:
-    """Refuse to join: with 503, as Docker does, while in a swarm. A node that has left can only start a new swarm."""
+    """Refuse `docker swarm join`. While the node is in a swarm, the status is 503, as in Docker. A node that has left
+    its swarm can only start a new one."""
     return refusal(501, JOIN) if await has_left(call) else refusal(503, IN_A_SWARM)
 
 
@@ -136,7 +137,7 @@ async def _forget_everything(client: Client) -> None:
 
 
 async def _begin_as(client: Client, spec: NodeSpec) -> None:
-    """Give the swarm's only node a new spec."""
+    """Replace the spec of the swarm's only node."""
     for node in await client.nodes():
         if node.spec != spec:
             await client.update(node, spec)

@@ -151,7 +151,7 @@ _DOCKERS: Mapping[str, Any] = {
     "CDISpecDirs": ["/etc/cdi", "/var/run/cdi"],
     **dict.fromkeys(("DriverStatus", "GenericResources")),
 }
-"""Fields that clients look for, or warn users about if they are missing."""
+"""Constant fields of /info that Docker's clients look for, or warn users about if they are missing."""
 
 
 def _plugins(node: Node) -> Mapping[str, list[str] | None]:

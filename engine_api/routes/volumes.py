@@ -106,7 +106,9 @@ async def create(call: Call) -> web.Response:
 async def update(call: Call) -> web.Response:
     """Refuse the update. Docker can update only the volumes of cluster storage plugins."""
     await _found(call.client, call.part("name"))
-    raise Invalid("volume update is only valid for cluster volumes, and those need a plugin for storage")
+    raise Invalid(
+        "volume update is only valid for cluster volumes, which need a storage (CSI) plugin: pyswarm has none"
+    )
 
 
 async def remove(call: Call) -> web.Response:

@@ -108,7 +108,8 @@ HOST_SETTINGS = (
     ("uts_mode", "UTSMode"),
     ("volumes_from", "VolumesFrom"),
 )
-"""Named as in a container's HostConfig."""
+"""The container settings that the Engine API's ContainerSpec lacks. They are shown under their names in a container's
+HostConfig."""
 _CONTAINER_EXTRA = (
     *HOST_SETTINGS,
     ("pull_policy", "PullPolicy"),
@@ -211,7 +212,7 @@ def _reference(ref: FileReference, kind: str) -> Struct:
 def _read_reference(kind: str, value: object, where: str) -> FileReference:
     body = as_object(value, where)
     if body.get("Runtime") is not None:
-        raise Invalid(f"{where}.Runtime is not supported: it is for Windows")
+        raise Invalid(f"{where}.Runtime is not supported: this setting is for Windows")
     file = as_object(body.get("File"), f"{where}.File")
     name = as_text(body.get(f"{kind}Name"), f"{where}.{kind}Name")
     return FileReference(
@@ -268,7 +269,7 @@ def _privileges(spec: ContainerSpec) -> tuple[Struct | None, list[str]]:
 def _read_privileges(value: object, where: str) -> tuple[bool, tuple[str, ...]]:
     """Parse Privileges into (no_new_privileges, security_opt)."""
     body = as_object(value, where)
-    refuse(body, where, {"CredentialSpec": "it is for Windows"})
+    refuse(body, where, {"CredentialSpec": "this setting is for Windows"})
     selinux = as_object(body.get("SELinuxContext"), f"{where}.SELinuxContext")
     options = ["label=disable"] if selinux.get("Disable") else []
     options += [

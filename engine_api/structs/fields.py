@@ -100,12 +100,12 @@ def written(value: object, table: Table) -> dict[str, Any]:
 
 
 extras = written
-"""The name of `written` in 0.1.0."""
+"""An alias for `written`, which had this name in 0.1.0."""
 
 
 def read(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]:
-    """Parse all fields of the table into keyword arguments for `cls`. A field missing from `body` is empty, or its
-    default choice. Raises Invalid."""
+    """Parse the JSON fields that `table` lists from `body` into keyword arguments for the dataclass `cls`. A field
+    missing from `body` gets its empty value, or its default choice. Raises Invalid."""
     hints, found = _hints(cls), dict[str, Any]()
     for attribute, name in table:
         hint, place = hints[attribute], f"{where}{where and '.'}{name}"
@@ -123,7 +123,7 @@ def _hints(cls: type[Any]) -> Mapping[str, Any]:
 
 
 def plain(name: str, value: object) -> Any:
-    """Convert a domain value to JSON by the general rule: CamelCase names, and tuples as lists."""
+    """Convert a spec value to JSON by the default rule: field names become CamelCase, and tuples become lists."""
     if isinstance(value, (int, float)) and name in _SECONDS:
         return nanos(value)
     if isinstance(value, tuple):
@@ -147,7 +147,8 @@ def read_extras(cls: type[Any], body: Json, table: Table, where: str) -> dict[st
 
 
 def parse(hint: Any, name: str, value: Any, where: str) -> Any:
-    """Reverse `plain`, guided by the field's type. Raises Invalid."""
+    """Parse a JSON value that `plain` produced back into a spec value, guided by the field's type `hint`. Raises
+    Invalid."""
     origin, args = typing.get_origin(hint), typing.get_args(hint)
     if origin in (types.UnionType, typing.Union):
         if value is None:
@@ -228,7 +229,8 @@ def as_each(value: object, where: str, reader: Callable[[object, str], T]) -> tu
 
 
 def as_structs(cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
-    """Parse a list of objects that a table fully describes."""
+    """Parse a JSON list of objects into dataclasses, using a table of (attribute, JSON name) pairs that covers all
+    their fields."""
     return as_each(value, where, lambda item, place: cls(**read(cls, as_object(item, place), table, place)))
 
 

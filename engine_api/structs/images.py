@@ -72,7 +72,7 @@ def _glob(text: str, pattern: str) -> bool:
 
 
 _FORMER = ("Container", "ContainerConfig")
-"""Fields that identify the container from which an image was committed."""
+"""The image fields that identify the container from which it was committed. Only API versions before 1.45 have them."""
 
 
 def image(found: Image, *, former: bool = False) -> dict[str, Any]:

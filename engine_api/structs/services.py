@@ -188,12 +188,13 @@ def _read_endpoint(value: object, base: EndpointSpec, where: str) -> EndpointSpe
 
 
 _BESIDE = {"Networks": "beside"}
-"""Stored in `asked` if the client put the networks next to the task template, as old clients do. They expect to read
-them back there."""
+"""The key in `ServiceSpec.asked` that records that the client put the networks next to the task template instead of
+inside it, as old clients do. They expect to read them back in the same place."""
 
 
 def _asked(spec: ServiceSpec) -> Json:
-    """Return the parts of the client's request that the spec represents differently."""
+    """Return the parts of the client's request that were stored as sent, because the spec represents them
+    differently."""
     return json.loads(spec.asked) if spec.asked else {}
 
 
@@ -205,8 +206,8 @@ def _image(spec: ServiceSpec) -> str:
 
 
 def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
-    """Return the task with its image resolved, and the entries to store in `asked`. A client that sends back the name
-    it was shown keeps the pinned image, unless it forces an update."""
+    """Return the task spec with its image resolved, and the entries to store in `ServiceSpec.asked`. If a client sends
+    back the image name that it was shown, the service keeps its pinned digest, unless the client forces an update."""
     image = task.container.image
     if image != _image(base):
         return task, {"Image": image} if image != tagged(image) else {}

@@ -57,7 +57,8 @@ _RAFT = (
     ("slow_follower_entries", "LogEntriesForSlowFollowers"),
 )
 _TICKS: Mapping[str, int] = {"ElectionTick": 10, "HeartbeatTick": 1}
-"""Swarm's values. Swarm does not allow changing them after creation either."""
+"""The Raft tick settings that are reported to clients. They are Swarm's values, which Swarm does not allow changing
+after creation either."""
 
 
 def cluster_spec_json(spec: ClusterSpec) -> Struct:

@@ -53,7 +53,8 @@ CGROUP_SETTINGS = (
     ("blkio_weight", "BlkioWeight"),
     ("memory_low", "MemoryReservation"),
 )
-"""Named as in a container's HostConfig."""
+"""The cgroup settings that the Engine API's TaskSpec lacks. They are shown under their names in a container's
+HostConfig."""
 _RESOURCES_EXTRA = (
     ("swap", "SwapBytes"),
     ("swappiness", "MemorySwappiness"),

@@ -1,8 +1,9 @@
 """The allocator gives networks their subnets, services their virtual IPs and ports, and new tasks their addresses.
 
-Its keys: `("network", id)` allocates a network or deletes a removed one, and retries what was waiting for it.
-`("service", id)` allocates a service's endpoint and then its NEW tasks, which become PENDING. `("ports", "")` retries
-the services that wait for a port. A task that cannot be allocated stays NEW, with the reason in `status.err`."""
+The reconciler's work keys: `("network", id)` allocates a network or deletes a removed one, and retries what was waiting
+for it. `("service", id)` allocates a service's endpoint and then its NEW tasks, which become PENDING. `("ports", "")`
+retries the services that wait for a port. A task that cannot be allocated stays NEW, with the reason in
+`status.err`."""
 
 from __future__ import annotations
 
@@ -53,12 +54,12 @@ PORTS: Key = ("ports", "")
 
 
 class _NotYet(Exception):
-    """Something cannot be allocated yet. The message becomes a task's `status.err`."""
+    """Raised when an address or port cannot be allocated yet. The message becomes a task's `status.err`."""
 
 
 @dataclass(slots=True)
 class _Round:
-    """The state of one `plan` call: the view, overlaid with the decisions so far."""
+    """The working state of one `Allocator.plan` call: the cluster state, overlaid with the allocations made so far."""
 
     view: View
     now: float
@@ -69,7 +70,7 @@ class _Round:
     full: dict[str, str] = field(default_factory=dict[str, str])
     """The networks that ran out of addresses, each with the error for later tasks."""
     reasons: dict[str, str] = field(default_factory=dict[str, str])
-    """By network: why it has no subnet."""
+    """For each network that could not get a subnet, the reason why."""
     ingress_id: str | None = None
 
     def network(self, target: str) -> Network | None:
@@ -97,7 +98,8 @@ class _Round:
 
 
 class Allocator:
-    """The allocator as a Reconciler. `exclude` lists the hosts' own subnets, which are never chosen."""
+    """The reconciler that allocates subnets, addresses and ports. `exclude` lists the hosts' own subnets, which are
+    never chosen."""
 
     def __init__(self, exclude: Sequence[str] = ()) -> None:
         self.ledger = Ledger()
@@ -135,8 +137,8 @@ class Allocator:
         return keys
 
     def _freed(self, view: View, network_ids: Iterable[str]) -> list[Key]:
-        """Return keys for those of these networks where a freed address matters: something waits for one, or the
-        network is being removed."""
+        """Return the work keys of the networks that must be reconciled again after one of their addresses was freed: a
+        task or service is waiting for an address, or the network is being removed."""
         waited_for = bool(self.ledger.new_services() or self._blocked)
         keys: list[Key] = []
         for id in network_ids:
@@ -369,7 +371,9 @@ class Allocator:
                 f"{what} is already published by service {other.spec.name if other is not None else holder}"
             )
         if not all(apart(rival, port) for rival in rivals):
-            raise _NotYet(f"{what} is published twice by service {service.spec.name} itself")
+            raise _NotYet(
+                f"service {service.spec.name} publishes {what} twice: remove one of the two entries"
+            )
 
     # ------------------------------------------------------------------------------------------------ tasks
 
@@ -441,7 +445,7 @@ class Allocator:
     ) -> tuple[NetworkAttachment, ...]:
         attachments: dict[str, NetworkAttachment] = {}
         service = work.view.get(Service, task.service_id)
-        # Only this task gets a fixed MAC address
+        # A fixed MAC address must be unique, so only a service's first or only task gets it
         one = task.slot <= 1 or (service is not None and service.replicas == 1)
         for wish in wishes:
             network = work.network(wish.target)
@@ -471,7 +475,7 @@ class Allocator:
             self._plan_network(work, network)
             network = work.networks.get(network.id, network)
         if not network.pools:
-            reason = work.reasons.get(network.id) or "it is being removed"
+            reason = work.reasons.get(network.id) or "the network is being removed"
             raise _NotYet(f"network {name} has no subnet: {reason}")
         if network.id in work.full and not fixed:
             raise _NotYet(work.full[network.id])
@@ -502,7 +506,7 @@ class Allocator:
         name = network.spec.name or network.id
         text = pool.cidr(number).partition("/")[0]
         if number in pool.reserved:
-            raise _NotYet(f"address {text} of network {name} is reserved: choose another")
+            raise _NotYet(f"address {text} of network {name} is reserved: choose another address")
         owner = self.ledger.owner(network.id, number)
         if owner is None:
             return
@@ -516,7 +520,8 @@ _Aged = TypeVar("_Aged", Network, Service)
 
 
 def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> None:
-    """Keep an update's task off the network while its predecessor uses the same fixed MAC address there."""
+    """Delay an update's new task while the task that it replaces still uses the same fixed MAC address on the
+    network."""
     for old in filter(live, view.tasks_of_slot(successor)):
         if any((each.network_id, each.mac_address) == (network.id, mac) for each in old.networks):
             raise _NotYet(f"MAC address {mac} on network {network.spec.name} is in use by task {old.name}")
@@ -579,10 +584,13 @@ def _fixed_addresses(ranges: Sequence[Range], fixed: Sequence[str], name: str) -
         try:
             number = to_int(text)
         except ValueError:
-            raise _NotYet(f"{text!r} is not an address on network {name}") from None
+            raise _NotYet(f"invalid IP address {text!r} requested on network {name}") from None
         position = next((i for i, pool in enumerate(ranges) if pool.holds(number)), None)
         if position is None:
             subnets = ", ".join(pool.subnet for pool in ranges)
-            raise _NotYet(f"address {text} is not in network {name} ({subnets})")
+            raise _NotYet(
+                f"the requested address {text} is outside the subnets of network {name} ({subnets}): choose "
+                "an address in one of them"
+            )
         asked[position] = number
     return asked

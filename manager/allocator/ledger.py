@@ -17,7 +17,7 @@ from pyswarm.specs import PortConfig
 
 Owner = tuple[Kind, str]
 PortKey = tuple[str, int]
-"""(protocol, port)."""
+"""Identifies a published port as (protocol, port number)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +25,12 @@ class _Claims:
     """The resources that one object owns."""
 
     addresses: tuple[tuple[str, int], ...] = ()
-    """(network id, address)."""
+    """The IP addresses that the object owns, as (network id, address as an integer)."""
     ports: tuple[PortConfig, ...] = ()
-    """A service's published ports that have a number."""
+    """The service's published ports, except those that have not been assigned a port number yet."""
     vni: int = 0
     new_of: str | None = None
-    """For a task that waits for addresses, its service's id."""
+    """The id of the task's service, if the object is a task that is still waiting for its addresses."""
 
 
 NOTHING = _Claims()
@@ -118,7 +118,8 @@ class Ledger:
             self._add((kind, id), claims_of(view.get(kind, id)))
 
     def assume(self, kind: Kind, obj: Object) -> None:
-        """Record an object as a plan is about to write it. The next `sync` checks it against the view."""
+        """Record the claims of an object that the allocator is about to write, before it is committed. The next `sync`
+        checks the entry against the stored state."""
         owner = (kind, obj.id)
         self.let_go(owner)
         self._take_out(owner)
@@ -231,7 +232,8 @@ class Ledger:
         return cursor if cursor <= pool.dynamic_last else pool.dynamic_first
 
     def hold(self, network_id: str, number: int, owner: Owner) -> None:
-        """Reserve the address for `owner` until `assume` or `let_go` is called."""
+        """Reserve the address for `owner`, until `assume` records the owner's claims or `let_go` releases the
+        address."""
         self._addresses.setdefault(network_id, {})[number] = owner
         self._held.setdefault(owner, []).append((network_id, number))
 

@@ -26,8 +26,9 @@ def needs_ingress(spec: ServiceSpec) -> bool:
 
 
 def clash(one: PortConfig, other: PortConfig) -> bool:
-    """Return whether two services cannot both publish these ports. Both may use host mode, because the scheduler keeps
-    their tasks on different nodes; an ingress port belongs to one service on every node."""
+    """Return whether two services would conflict by publishing these two ports. Two host-mode ports do not conflict,
+    because the scheduler keeps their tasks on different nodes. An ingress port is taken on every node, so it belongs to
+    one service."""
     same = (one.published_port, one.protocol) == (other.published_port, other.protocol)
     ingress = "ingress" in (one.publish_mode, other.publish_mode)
     return same and bool(one.published_port) and ingress and not apart(one, other)
@@ -82,7 +83,7 @@ def check_ports(view: View, service: Service) -> None:
         if clashes:
             number = min(clashes)
             raise Conflict(
-                f"service {service.spec.name}: ports[{number}]: port {clashes[number].published_port}/"
-                f"{clashes[number].protocol} is already published by service {other.spec.name}: "
-                "publish another port, or remove it there first"
+                f"service {service.spec.name}: ports[{number}]: port "
+                f"{clashes[number].published_port}/{clashes[number].protocol} is already published by "
+                f"service {other.spec.name}: publish another port, or remove the port from that service first"
             )

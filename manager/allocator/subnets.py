@@ -28,7 +28,7 @@ NODE_LOCAL_DRIVERS = frozenset({"host", "none", "null"})
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """A subnet that is in use, and a description of its owner for error messages."""
+    """A subnet that is already in use, with a description of its owner for error messages."""
 
     subnet: IPNetwork
     by: str
@@ -40,8 +40,8 @@ def has_addresses(spec: NetworkSpec) -> bool:
 
 
 def has_vips(spec: NetworkSpec) -> bool:
-    """Return whether services get a virtual IP on the network. On macvlan and ipvlan networks nothing could serve one,
-    so a service's name resolves to its tasks."""
+    """Return whether services get a virtual IP on the network. Macvlan and ipvlan networks have no load balancer, so
+    there a service's name resolves directly to its tasks' addresses."""
     return has_addresses(spec) and lan_of(spec.driver) is None
 
 
@@ -66,8 +66,8 @@ def _excluded(exclude: Sequence[str]) -> list[Taken]:
 
 
 def _off_limits(spec: NetworkSpec, exclude: Sequence[str]) -> list[Taken]:
-    """Return the machines' subnets that this network may not ask for. A macvlan or ipvlan network may ask for any of
-    them: its purpose is to put tasks on such a subnet."""
+    """Return the hosts' subnets that this network may not use. There are none for a macvlan or ipvlan network, whose
+    purpose is to put tasks on a host's subnet."""
     return _excluded(exclude) if lan_of(spec.driver) is None else []
 
 
@@ -125,12 +125,13 @@ class SubnetAllocator:
         self._last_vni = 0
 
     def forget(self) -> None:
-        """Reset the position, to continue after the highest one in use."""
+        """Reset the round-robin position, so that the next allocation continues after the highest subnet and identifier
+        in use."""
         self._next.clear()
         self._last_vni = 0
 
     def vni(self, used: Iterable[int]) -> int:
-        """Return an unused identifier. Raises Conflict if all are in use."""
+        """Return an unused VXLAN network identifier (VNI). Raises Conflict if all are in use."""
         taken = set(used)
         behind = max(self._last_vni, max(taken, default=0), FIRST_VNI - 1) + 1
         for candidates in (range(behind, LAST_VNI + 1), range(FIRST_VNI, LAST_VNI + 1)):
@@ -148,9 +149,10 @@ class SubnetAllocator:
         cluster: ClusterSpec,
         connected: Sequence[Taken] = (),
     ) -> tuple[AllocatedPool, ...]:
-        """Allocate the pools of a network, given all other `networks`. A requested subnet must not overlap an allocated
-        one. An automatic subnet also avoids the requested ones and, if there is room, the nodes' own (`connected`).
-        Raises Invalid or Conflict with the reason if that is not possible now."""
+        """Allocate the address pools (subnets) of a network, given all other `networks`. A subnet that the user
+        requested must not overlap an allocated subnet. An automatically chosen subnet also avoids requested subnets
+        and, if possible, the subnets that the nodes are `connected` to. Raises Invalid or Conflict with the reason if
+        no allocation is possible now."""
         spec = network.spec
         others = [other for other in networks if other.id != network.id]
         given = [taken for other in others for taken in given_subnets(other)]
@@ -189,8 +191,8 @@ class SubnetAllocator:
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
-        """Choose a free subnet from `sources`. With `wide`, use that prefix length, but at most an eighth of the
-        pool."""
+        """Choose a free subnet from the address pools in `sources`. If `wide` is set, it is the prefix length to use
+        instead of `prefix`, but the subnet takes at most an eighth of its pool."""
         for text in sources:
             source = ipaddress.ip_network(text, strict=False)
             if source.version != version:

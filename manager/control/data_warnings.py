@@ -1,4 +1,5 @@
-"""Warnings of `stack deploy` and `stack plan` about data that does not stay with its service."""
+"""Produces the warnings of `stack deploy` and `stack plan` about data that a service would lose when a task is replaced
+or moved."""
 
 from __future__ import annotations
 
@@ -22,8 +23,8 @@ def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
             )
         if (paths := bound_paths(service.spec)) and _may_change_nodes(view, service):
             yield (
-                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Use a named volume, "
-                "mount the path read-only, or constrain the service to one node"
+                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Use a "
+                "named volume, mount the path read-only, or constrain the service to one node"
             )
 
 

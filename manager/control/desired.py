@@ -1,7 +1,8 @@
 """Turns users' requests into changes of the desired state.
 
-Each function runs inside a mutation: it reads the transaction's view, validates, and stages objects. Nothing here waits
-or does I/O, so a whole stack is one transaction: either all of it is valid, or nothing changes."""
+Each function runs inside a transaction: it reads the cluster state, validates the request, and stages the changed
+objects. Nothing here waits or does I/O, so a whole stack is one transaction: either all of it is valid, or nothing
+changes."""
 
 from __future__ import annotations
 
@@ -103,7 +104,8 @@ def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tupl
 
 
 class StillThere(Conflict):
-    """An object with that name is still being removed. The same request succeeds once it is gone."""
+    """Raised when an object with the requested name is still being removed. The same request succeeds once the object
+    is gone."""
 
     def __init__(self, message: str, going: Service | Network) -> None:
         super().__init__(message)
@@ -156,7 +158,8 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
     if spec.name != service.spec.name:
         if not service.spec.standalone:
             raise Invalid(
-                f"service {service.spec.name}: services cannot be renamed: create {spec.name} and remove it"
+                f"service {service.spec.name}: services cannot be renamed: create a new service {spec.name}, "
+                "and remove the old one"
             )
         check_free(tx.view, Service, spec.name)
     if spec.mode.kind != service.spec.mode.kind:
@@ -197,8 +200,8 @@ def _respecified(
 
 
 def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
-    """Return the spec with the service's existing registry credentials, unless it has its own or uses another
-    registry."""
+    """Return the spec with the service's existing registry credentials, unless the spec has its own credentials or uses
+    another registry."""
     if service is None or spec.task.registry_auth or not service.spec.task.registry_auth:
         return spec
     if registry_of(spec.task.container.image) != registry_of(service.spec.task.container.image):
@@ -207,15 +210,16 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
 
 
 def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """Give a one-off job the registry credentials of its service, which clients cannot read. The two must be in the
-    same stack, so that the caller could also update that service."""
+    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that it is based on,
+    because clients cannot read them. Job and service must be in the same stack, so that the caller could also update
+    that service."""
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
     own = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
     return with_login(spec, service if own else None)
 
 
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
-    """Like `with_login`, but with the credentials from before the service's last update."""
+    """Return the spec with the registry credentials that its service had before the last update. See `with_login`."""
     service = view.by_name(Service, spec.name)
     if service is None or service.previous_spec is None:
         return spec
@@ -223,8 +227,8 @@ def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
 
 
 def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus | None:
-    """Return a job's status under its new spec. An updated job runs again. A scheduled one runs now only if the update
-    is forced, and a changed schedule applies only to times after the change."""
+    """Return a job's status after its spec was updated. An updated job runs again. A cron job runs immediately only if
+    the update is forced, and a changed schedule applies only to times after the change."""
     job, before, after = service.job_status, service.spec.cron, spec.cron
     if job is None:
         return None
@@ -244,7 +248,8 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
 
 
 def promote_service(tx: Transaction, service: Service) -> Service:
-    """End the canary phase of the service's update. Raises Invalid if it is not in one."""
+    """Promote the service's canary, so that the update continues with all tasks. Raises Invalid if the update is not in
+    its canary phase."""
     if canary.current(service) is None:
         raise Invalid(
             f"service {service.spec.name} has no canary to promote: no update of it is in the canary phase"
@@ -255,8 +260,8 @@ def promote_service(tx: Transaction, service: Service) -> Service:
 
 
 def rollback_service(tx: Transaction, service: Service) -> Service:
-    """Swap the spec with the previous one. Raises NotFound if that uses a removed object, and Conflict if one of its
-    published ports is now taken."""
+    """Roll a service back by swapping its current and previous specs. Raises NotFound if the previous spec uses a
+    removed object, and Conflict if one of its published ports is now taken."""
     if service.previous_spec is None:
         raise Invalid(f"service {service.spec.name} has no previous version to roll back to")
     update = UpdateStatus(state="rollback_started", started_at=tx.now)
@@ -299,8 +304,8 @@ def _not_stopped(view: View, removed: Service | Network) -> list[str]:
 def update_labels(
     tx: Transaction, obj: Secret | Config, labels: Mapping[str, str], same: bool
 ) -> Secret | Config:
-    """Update the labels of a secret or config, the only change that Swarm allows. `same` is whether everything else is
-    unchanged."""
+    """Update the labels of a secret or config, which is the only change that Swarm allows. `same` says whether the
+    request leaves all other fields unchanged."""
     if not same:
         what = type(obj).__name__.lower()
         raise Invalid(
@@ -314,7 +319,8 @@ def update_labels(
 def update_cluster(
     tx: Transaction, cluster: Cluster, spec: ClusterSpec, locked: Callable[[Cluster], Cluster]
 ) -> Cluster:
-    """Update the cluster's settings. `locked` adds or removes the unlock key to match the spec."""
+    """Update the cluster's settings. The `locked` callback adds or removes the unlock key to match the spec's autolock
+    setting."""
     validate.cluster(spec)
     changed = locked(replace(cluster, spec=spec))
     tx.put(changed)

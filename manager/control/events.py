@@ -36,15 +36,16 @@ from pyswarm.specs import TaskSpec
 from pyswarm.transport.rpc import Peer
 
 EVENT_HISTORY = 2_000
-"""Commits kept for `events --since` and for clients that reconnect."""
+"""The number of recent commits kept for `events --since` and for clients that reconnect."""
 EVENT_QUEUE = 2_000
-"""Commits buffered for a slow subscriber before it is disconnected and must list again."""
+"""The number of commits buffered for a slow subscriber. Beyond that, it is disconnected and must list the objects
+again."""
 REPLAYED = 32
-"""Past commits replayed per linearizable read."""
+"""The number of past commits sent to a subscriber per read of the cluster state."""
 Commit = tuple[int, float, tuple[Changed, ...]]
-"""Revision, Unix time and changes."""
+"""One committed transaction: its store revision, its Unix time and the changed objects."""
 AT_ONCE = 250
-"""Objects per message in a snapshot."""
+"""The number of objects per message when the existing objects are sent to a new subscriber."""
 _NO_SPEC = TaskSpec()
 _SHOWN: tuple[Kind, ...] = ("service", "task", "node", "network", "volume", "secret", "config", "cluster")
 """The kinds of object that have events."""
@@ -115,7 +116,9 @@ class Events:
             while (entry := await queue.get()) is not None:
                 for message in await self._controller.read_latest(passed(entry)):
                     yield message
-            raise Unavailable("events were lost, because they were not read fast enough: subscribe again")
+            raise Unavailable(
+                "events were lost, because they were not read fast enough by the client: subscribe again"
+            )
         finally:
             self._subscribers.discard(queue)
 
@@ -159,13 +162,14 @@ def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
     fitting: list[Kind] = [kind for kind in _SHOWN if all(query.has_filter(kind, f.key) for f in filters)]
     if not fitting:
         raise Invalid(
-            f"the filters {', '.join(f.key for f in filters)} apply to different object types: use fewer"
+            f"the filters {', '.join(f.key for f in filters)} apply to different object types: use only "
+            "filters of one type"
         )
     return fitting
 
 
 def _brief(obj: Object, view: View) -> Object:
-    """See EventsRequest.brief."""
+    """Return the object without the large fields that clients can look up themselves (see `EventsRequest.brief`)."""
     if isinstance(obj, Config):
         return replace(obj, spec=replace(obj.spec, data=b""))
     if isinstance(obj, Task):
@@ -210,7 +214,7 @@ def _only_users_changed(changed: Changed) -> bool:
 
 
 def user_events(entry: Commit) -> list[EventMessage]:
-    """Return a commit's user events. Signing in is not an event."""
+    """Return the events for users that a commit created, changed or removed. Signing in is not an event."""
     revision, time, changes = entry
     events: list[EventMessage] = []
     for changed in changes:
@@ -232,7 +236,8 @@ def user_events(entry: Commit) -> list[EventMessage]:
 
 
 def event_of(changed: Changed, revision: int, time: float, brief: View | None = None) -> EventMessage:
-    """Convert a change to an event. With a view in `brief`, large fields that the client can look up are left out."""
+    """Convert a committed change to an event. If `brief` is given (the cluster state), large fields that the client can
+    look up are left out."""
     action = "create" if changed.before is None else "remove" if changed.after is None else "update"
     obj = changed.obj
     return EventMessage(

@@ -25,7 +25,7 @@ RESOLVE_TIMEOUT = 30.0
 BUILT_TIMEOUT = 5.0
 """Seconds that a node has to report whether it has an image."""
 MOST_ASKED = 5
-"""The most nodes that are asked to resolve an image that the leader's node cannot."""
+"""The maximum number of other nodes that are asked to resolve an image when the leader's node cannot."""
 RESOLVES = 16
 """The most concurrent image lookups and node requests."""
 
@@ -36,8 +36,8 @@ Key = tuple[str, str]
 
 
 class Images:
-    """Looks up images through the nodes' agents. Its reads need not be linearizable, because the commit that follows
-    confirms leadership."""
+    """Resolves image names by asking the nodes' agents. It may read slightly stale state, because the commit that
+    follows a lookup confirms that this manager is still the leader."""
 
     def __init__(self, controller: Controller, command: Command) -> None:
         self._controller = controller
@@ -64,7 +64,7 @@ class Images:
         await self._refuse_missing([spec for spec in specs if not stays.get(spec.name)], failures)
         warnings = [
             f"image {image} could not be resolved to a digest: services that already use it keep their "
-            f"digest, and for the others each node will use its local image or pull one ({answer})"
+            f"digest, and for other services each node will use its local image or pull the tag ({answer})"
             for (image, _), answer in failures.items()
         ]
         warnings += filter(None, (answer.get("warning") for answer in found.values()))
@@ -79,8 +79,9 @@ class Images:
         return results, warnings
 
     async def newest(self, spec: ServiceSpec) -> ServiceSpec:
-        """Return the spec with the digest that its image's tag has now. If the registry does not answer, raises its
-        error: a node's copy of the tag may be older than the image that runs."""
+        """Return the spec pinned to the digest that its image's tag has in the registry now. Raises the registry's
+        error if it does not respond; a node's local image is no fallback, because it may be older than the running
+        image."""
         answer = await self._resolve(spec.task.container.image.partition("@")[0], spec.task.registry_auth)
         if isinstance(answer, PyswarmError):
             raise answer
@@ -93,7 +94,8 @@ class Images:
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
     ) -> None:
-        """Raise Invalid instead of stopping running tasks for an image that no node can find."""
+        """Raise Invalid if a running service would be updated to an image that no node can find, so that its tasks are
+        not stopped in vain."""
         doubtful = [spec for spec in specs if _key(spec) in failures]
         places = await self._controller.read(lambda view: {s.name: _places(view, s) for s in doubtful})
         running = [spec for spec in doubtful if places[spec.name]]
@@ -110,8 +112,8 @@ class Images:
             )
 
     async def _found(self, key: Key, places: Sequence[str]) -> bool:
-        """Return whether any node has the image, or one of the service's nodes finds it in the registry, which the
-        leader's node may be unable to reach."""
+        """Return whether any node has the image locally, or one of the service's nodes finds it in the registry. The
+        leader's own node may be unable to reach that registry."""
         image, auth = key
         nodes = await self._controller.read(_ready)
         answers = await asyncio.gather(
@@ -128,7 +130,8 @@ class Images:
         return dict(zip(keys, answers, strict=True))
 
     async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
-        """Find the image that last got this name on a manager's node, or else ask the registry from the leader's."""
+        """Resolve an image name to a digest. The newest image built under this name on any manager wins; if there is
+        none, the leader's node asks the registry."""
         if builds := await self._builds(image):
             return max(builds, key=lambda build: (build["created"], build["pinned"]))
         return await self._asked("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
@@ -166,8 +169,8 @@ class Images:
         except PyswarmError as error:
             return error
         except TimeoutError:
-            return Unavailable(f"no answer within {seconds:.0f} s")
-        return Unavailable("the node's agent gave no answer")
+            return Unavailable(f"the node did not respond within {seconds:.0f} s")
+        return Unavailable("the node's agent closed the connection without responding")
 
 
 async def _some_at_a_time(works: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
@@ -218,8 +221,8 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
-    """Record that the service's image is among the `built` ones, unless its name has a registry or a namespace to which
-    it may have been pushed."""
+    """Return the spec with its image marked as locally built, if the image is one of `built`. An image whose name has a
+    registry or a namespace is not marked, because it may have been pushed."""
     image = spec.task.container.image
     return (
         replace(spec, task=replace(spec.task, built_image=image))
@@ -240,8 +243,8 @@ def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
 
 
 def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
-    """Return the spec with its image's platforms. While the image stays the same, so do the service's platforms
-    and its `built_image`."""
+    """Return the spec with the platforms that its image supports. If the image is unchanged, the service keeps its
+    existing platforms and its `built_image`."""
     built = spec.task.built_image
     if service is not None and service.spec.task.container.image == spec.task.container.image:
         platforms, built = service.spec.task.placement.image_platforms, service.spec.task.built_image
@@ -253,7 +256,8 @@ def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[
 
 
 def _refuse_foreign(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
-    """Raise Invalid if no node can run a service's image. A node that has not described itself yet might."""
+    """Raise Invalid if no node has a platform that a service's image supports. The check is skipped while any node has
+    not yet reported its platform."""
     described = [node.description.platform for node in nodes]
     if not described or not all(each.architecture for each in described):
         return
@@ -263,7 +267,7 @@ def _refuse_foreign(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None
         needs = [f"{each.os}/{each.architecture}" for each in spec.task.placement.image_platforms]
         if needs and not spec.task.placement.platforms and not set(needs) & set(have):
             image = spec.task.container.image.partition("@")[0]
-            problems.append(f"service {spec.name}: image {image} is for {', '.join(needs)}")
+            problems.append(f"service {spec.name}: image {image} is only available for {', '.join(needs)}")
     if problems:
         raise Invalid(
             "\n".join(problems)

@@ -20,14 +20,14 @@ from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
 
 QUEUE = 1_000
-"""Lines buffered for a slow reader."""
+"""The number of log lines buffered for a slow client."""
 BATCHES = 8
-"""Batches of lines buffered for a slow reader, each up to 256 KiB."""
+"""The number of batches of log lines buffered for a slow client. Each is up to 256 KiB."""
 
 
 Seen = Callable[[View], Callable[[Object], bool]]
-"""Returns a test for the objects that the caller may see. It is called for each read, because permissions can
-change."""
+"""A function that returns a predicate for the objects that the caller may see. It is called again for each read,
+because permissions can change."""
 
 
 def everything(view: View) -> Callable[[Object], bool]:
@@ -72,7 +72,7 @@ def chosen(view: View, request: LogsRequest) -> list[Task]:
 
 @dataclass(slots=True)
 class Source:
-    """The source of log lines for one request."""
+    """Fetches the log lines for one logs request from the nodes' agents."""
 
     controller: Controller
     broker: LogBroker
@@ -95,7 +95,7 @@ class Source:
                     )
         except PyswarmError as error:
             names = ", ".join(sorted(task.name for task in tasks))
-            yield LogMessage(node_id=node_id, warning=f"no logs of {names}: {error}")
+            yield LogMessage(node_id=node_id, warning=f"cannot get the logs of {names}: {error}")
 
     @property
     def _depth(self) -> int:
@@ -143,8 +143,8 @@ class Source:
         lines: asyncio.Queue[LogMessage | None],
         readers: Background,
     ) -> None:
-        """Start reading each task's logs once it is starting; a node that is asked earlier would return nothing and
-        finish. Ends the stream when this manager is no longer the leader."""
+        """Start reading each task's logs once the task is starting. A node that is asked earlier would return no lines
+        and close the stream. Ends the stream when this manager is no longer the leader."""
         seen: set[str] = set()
         while True:
             await changed.wait()
@@ -177,7 +177,7 @@ def by_node(tasks: Sequence[Task]) -> dict[str, list[Task]]:
 
 
 def labelled(message: LogMessage, tasks: Mapping[str, Task]) -> LogMessage:
-    """Add the service, slot and node, which the agent leaves out."""
+    """Return the log message with its task's service, slot and node filled in, which the agent leaves out."""
     task = tasks.get(message.task_id)
     if task is None:
         return message

@@ -56,7 +56,7 @@ def check_quorum_without(view: View, leaving: Node) -> None:
     if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
         return  # it is not a Raft member (yet)
     if not staying:
-        raise Conflict(f"node {name} is the last manager of the cluster: promote another one first")
+        raise Conflict(f"node {name} is the last manager of the cluster: promote another node first")
     well = [
         n for n in staying if n.manager_status is not None and n.manager_status.reachability == "reachable"
     ]
@@ -64,5 +64,6 @@ def check_quorum_without(view: View, leaving: Node) -> None:
         lost = ", ".join(sorted(query.display_name(n) for n in staying if n not in well))
         raise Conflict(
             f"without node {name} the managers would have no quorum: of the {len(staying)} remaining, only "
-            f"{len(well)} can be reached (unreachable: {lost}): bring those back, or demote them first"
+            f"{len(well)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "
+            "them first"
         )

@@ -49,7 +49,7 @@ def kind_named(name: str) -> Kind:
     for kind in served:
         if kind == name:
             return kind
-    raise Invalid(f"unknown kind of object {name!r}: one of {', '.join(served)}")
+    raise Invalid(f"unknown kind of object {name!r}: use one of {', '.join(served)}")
 
 
 def objects(view: View, kind: Kind) -> list[Object]:
@@ -73,7 +73,8 @@ def display_name(obj: Object) -> str:
 
 
 def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lambda obj: True) -> Object:
-    """Find exactly one object that passes `seen` and is not removed: by full id, then by name, then by id prefix.
+    """Find exactly one object that is not removed and that the caller may see (`seen`): by full id, then by name, then
+    by id prefix.
 
     Raises NotFound, or Conflict if several match."""
     if not ref:
@@ -98,7 +99,8 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
 
 
 def _up(namesakes: list[Object]) -> list[Object]:
-    """Prefer the nodes that are up: a machine that has left and joined again has two records with one name."""
+    """Narrow nodes with the same name down to those that are up. A machine that has left and joined again has two
+    records with one name."""
     return [o for o in namesakes if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or namesakes
 
 
@@ -245,7 +247,8 @@ def in_use(obj: Object, view: View) -> bool:
 
 
 def services_with_volume(view: View, volume: Volume) -> list[Service]:
-    """Return the services that use the volume. A slot's volume is free only once its slot has been scaled away."""
+    """Return the services that use the volume. A per-slot volume (one volume per replica) is unused only after the
+    service was scaled down below its slot."""
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
         return [s for s in view.services() if _mounts(s, name)]
@@ -254,7 +257,8 @@ def services_with_volume(view: View, volume: Volume) -> list[Service]:
 
 
 def _has_slot(view: View, service: Service, name: str) -> bool:
-    """Whether the service uses the slot volume `name`. A service scaled to 0 is stopped, and keeps all its slots."""
+    """Return whether the service uses the per-slot volume `name`. A service scaled to 0 counts as stopped, and keeps
+    all its per-slot volumes."""
     slot = name.rpartition(".")[2]
     if service.replicas == 0 or (slot.isdecimal() and int(slot) <= service.replicas):
         return True
@@ -371,9 +375,9 @@ def stack_sizes(services: Sequence[Object]) -> tuple[StackSize, ...]:
 
 
 PAGE = 5_000
-"""Objects per response. Each is a few kilobytes."""
+"""The number of objects per page of a list response. Each is a few kilobytes."""
 FILES = 20
-"""Configs per response. Each can be up to 1 MiB."""
+"""The number of configs per page of a list response. Each can be up to 1 MiB."""
 
 
 def page(found: Sequence[Object], kind: Kind, after: str | None) -> tuple[Sequence[Object], str]:

@@ -42,9 +42,13 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
         case Node():
             remove_node(tx, obj, force=force)
         case Task():
-            raise Invalid(f"task {ref}: tasks are removed by scaling or removing their service")
+            raise Invalid(
+                f"task {ref} cannot be removed directly: tasks are removed by scaling or removing their service"
+            )
         case Cluster():
-            raise Invalid("the cluster is removed when its last manager leaves: `pyswarm leave --force`")
+            raise Invalid(
+                "the cluster cannot be removed directly: run `pyswarm leave --force` on its last manager"
+            )
         case Secret() | Config() | Volume():
             _refuse_in_use(tx.view, obj)
             tx.delete(obj)

@@ -1,8 +1,7 @@
-"""Retries what has failed when a service is deployed again with an unchanged spec. Pure.
+"""Retries a service's failed tasks when it is deployed again with an unchanged spec. Does no I/O.
 
-A pipeline that is run again expects another attempt: the cause of a failed migration may be gone by now. Only failed
-slots get a new task. Running and completed tasks are left alone.
-"""
+A CI pipeline that is run again expects another attempt: the cause of a failed migration may be gone by now. Only failed
+slots (replicas) get a new task. Running and completed tasks are left alone."""
 
 from __future__ import annotations
 
@@ -43,7 +42,8 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
 
 
 def _has_failed(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot's last task of the current spec failed, and no successor is past its restart delay."""
+    """Return whether the slot (replica) needs a retry: its last task of the current spec failed, and no replacement
+    task has passed its restart delay."""
     service = context.service
     if is_job(service) and completed(slot):
         return False
@@ -57,12 +57,14 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _held_back(retry: Task, now: float) -> bool:
-    """Return whether a retry is in its restart delay, or waits for the place of a task that the update did not stop."""
+    """Return whether a replacement task cannot start yet: it is in its restart delay, or it fits on no node because the
+    failed update kept the old task running."""
     return retry.not_before > now or (retry.rollout == "failed" and fits_nowhere(retry))
 
 
 def _restarted(service: Service, now: float) -> UpdateStatus:
-    """Return the paused update's status as of a new start, so that earlier failures no longer count against it."""
+    """Return the status of a paused update as if it had just started, so that earlier failures no longer count against
+    it."""
     assert service.update_status is not None
     back = service.update_status.state == "rollback_paused"
     status = replace(

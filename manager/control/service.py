@@ -1,8 +1,8 @@
 """The Control service, which the leader serves: objects, events, logs and streams.
 
 Reads are answered from the leader's state. The leader is the only writer and applies a commit before acknowledging it,
-so reads are linearizable as long as its fence holds. Writes go through the controller and are acknowledged once
-committed to Raft."""
+so reads are linearizable as long as it still holds leadership. Writes go through the controller and are acknowledged
+once committed to Raft."""
 
 from __future__ import annotations
 
@@ -106,7 +106,8 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 COMMAND_DEPTH = 32
-"""Messages of a node command that are buffered per direction. Those of an archive have 256 KiB."""
+"""The number of messages of a node command that are buffered per direction. An archive is sent in messages of 256
+KiB."""
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name to be freed by an object that is being removed."""
 FIGURES_PERIOD = 5.0
@@ -132,7 +133,8 @@ class ManagerInfo:
     """Returns a cluster's worker and manager join tokens, as passed to `join`."""
     rotate: Callable[[Cluster, RotateRequest], Cluster]
     sign_client: Callable[[Cluster, str, str], str]
-    """Cluster, name and request (PEM) -> an administrator's certificate (PEM)."""
+    """Signs an administrator's client certificate. Takes the cluster, a name and a CSR (PEM), and returns the
+    certificate (PEM)."""
     sign_user: Callable[[Cluster, str, str], str]
     """Signs a client certificate for the user with this id."""
     trust: Callable[[Cluster], str]
@@ -140,7 +142,8 @@ class ManagerInfo:
     begin_rotation: Callable[[Cluster, RotateCARequest], Cluster]
     """Returns the cluster record with a new root CA next to the current one. May block for seconds."""
     locked: Callable[[Cluster, bool], Cluster]
-    """Returns the cluster record with an unlock key if autolock is on, and a new key if the flag is set."""
+    """Returns the cluster record with an unlock key if autolock is on, and generates a new key if its second argument
+    is true."""
     unlock_key: Callable[[Cluster], str]
     """Returns the unlock key as text, or "" without autolock."""
     inner_socket: str = ""
@@ -196,8 +199,8 @@ class Control:
         )
 
     def _as(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
-        """Wrap a mutation to run as the caller. If it makes a change that they may not, it raises PermissionDenied and
-        has no effect."""
+        """Wrap a state change so that it runs with the caller's permissions. If it changes an object that the caller
+        may not change, it raises PermissionDenied and has no effect."""
 
         def judged(tx: Transaction) -> T:
             access = self._access(tx.view, peer)
@@ -209,7 +212,8 @@ class Control:
         return judged
 
     def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
-        """Like `_as`, for a mutation of one object. A change to a stack's service becomes a revision of that stack."""
+        """Wrap a change of one object so that it runs with the caller's permissions (see `_as`). A change to a stack's
+        service is also recorded as a revision of that stack."""
 
         def recorded(tx: Transaction) -> T:
             result = self._as(peer, mutation)(tx)
@@ -297,8 +301,9 @@ class Control:
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """See `Images.pinned`. The lookup uses the existing services' credentials, so it is skipped if the caller does
-        not own one of them; that request is refused later anyway."""
+        """Pin the specs' images to digests (see `Images.pinned`). The lookup uses the existing services' registry
+        credentials, so it is skipped if the caller does not own all of these services; such a request is refused later
+        anyway."""
 
         def theirs(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
@@ -357,7 +362,10 @@ class Control:
         obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
         access.judge_owner(obj)  # before its content is compared with the request
         if request.version and request.version != obj.meta.version:
-            raise Conflict(f"{request.kind} {query.display_name(obj)} was changed meanwhile: read it again")
+            raise Conflict(
+                f"{request.kind} {query.display_name(obj)} was changed meanwhile by another request: read it "
+                "again and retry"
+            )
         spec = request.spec
         match obj:
             case Service():
@@ -394,7 +402,7 @@ class Control:
         if request.promote:
             return desired.promote_service(tx, service)
         if request.spec.service is None:
-            raise Invalid("the update has no service spec")
+            raise Invalid("the request to update the service contains no service spec")
         spec = request.spec.service
         return desired.update_service(tx, service, spec, force=request.force)
 
@@ -433,7 +441,8 @@ class Control:
     async def _pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Pin the stack's images. One that was just built is always pinned, or other nodes would ask a registry."""
+        """Pin the stack's images to digests. An image that was just built is always pinned, because other nodes would
+        otherwise look for it in a registry."""
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
             return await self._pinned(peer, services, "always", keep=True)
@@ -467,7 +476,7 @@ class Control:
     async def revisions(self, request: RevisionsRequest, peer: Peer) -> RevisionsResponse:
         await self.supervisor.advance(
             request.stack
-        )  # a client that has seen it converge must see the outcome too
+        )  # a client that saw the stack converge must also see the revision's outcome
         return await self._controller.read_latest(
             lambda view: RevisionsResponse(
                 revisions=reading.revisions(view, request.stack, self._access(view, peer))
@@ -492,8 +501,8 @@ class Control:
         return JoinTokensResponse(worker=worker, manager=manager, addresses=tuple(self._own.join_addresses()))
 
     async def issue_client(self, request: IssueClientRequest, peer: Peer) -> IssueClientResponse:
-        """Issue a client certificate. Users get their own, and administrators any user's. An administrator who is not a
-        registered user and names none gets an unrestricted one."""
+        """Issue a client certificate. Users can request one only for themselves; administrators can request one for any
+        user. An administrator who is not a registered user and names no user gets an unrestricted certificate."""
         cluster, user = await self._controller.read_latest(
             lambda view: (_cluster(view), self._client_of(view, request.user, peer))
         )
@@ -522,7 +531,7 @@ class Control:
         def write(tx: Transaction) -> None:
             validate.cluster(changed.spec)
             if tx.view.cluster is None or tx.view.cluster.meta.version != cluster.meta.version:
-                raise Conflict("the cluster's settings were changed meanwhile: try again")
+                raise Conflict("the cluster's settings were changed meanwhile by another request: try again")
             tx.put(changed)
 
         await self._controller.submit(self._as(peer, write))
@@ -660,7 +669,7 @@ def _dry_run(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -
 
 
 def _kind_in(spec: SpecBox) -> Kind | None:
-    """Return the kind of the creatable spec in the box, if any."""
+    """Return the kind of object (service, network, ...) whose spec a create request carries, or None."""
     for kind in _CREATED:
         if getattr(spec, kind) is not None:
             return kind

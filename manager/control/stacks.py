@@ -56,7 +56,8 @@ CheckNetwork = Callable[[View, NetworkSpec], None]
 
 
 class Builder:
-    """Creates the objects that need the manager's help: checking subnets and encrypting payloads."""
+    """Creates networks, volumes, secrets and configs, using the manager's callbacks to check subnets and encrypt
+    payloads."""
 
     def __init__(
         self, check_network: CheckNetwork, seal: Callable[[bytes], bytes], unseal: Callable[[bytes], bytes]
@@ -95,7 +96,7 @@ class Builder:
         return config
 
     def content(self, obj: Secret | Config) -> bytes:
-        """Return the decrypted payload."""
+        """Return the decrypted content of a secret or config."""
         return self.unseal(obj.spec.data) if isinstance(obj, Secret) else obj.spec.data
 
     # ------------------------------------------------------------------------------ stacks
@@ -154,7 +155,7 @@ class Builder:
             if replace(found.spec, labels=spec.labels) != spec:
                 raise Conflict(
                     f"network {spec.name} exists with other settings, and a network cannot be changed: "
-                    "remove the stack's services and the network first, or give it another name"
+                    "remove the stack's services and the network first, or give the network another name"
                 )
             own = found.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
             if found.spec == spec or not own:
@@ -265,14 +266,15 @@ def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
 
 
 def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) -> Mapping[str, str]:
-    """Return a version's labels: those from the Compose file, plus the name that it is a version of."""
+    """Return the labels for one version of a secret or config: those from the Compose file, plus a label with the base
+    name that all its versions share."""
     base = version.spec.labels.get(VERSION_OF_LABEL)
     return spec.labels if base is None else {**spec.labels, VERSION_OF_LABEL: base}
 
 
 def _version_mark(view: View, spec: SecretSpec | ConfigSpec) -> str:
-    """Return the suffix for a new version's name. A secret's is random, because names are visible and a short password
-    could be guessed from its digest."""
+    """Return the name suffix for a new version of a secret or config. A secret's suffix is random and not a digest,
+    because names are visible and a short password could be guessed from its digest."""
     if isinstance(spec, SecretSpec):
         return view.new_id()[:10]
     return hashlib.sha256(spec.data).hexdigest()[:10]
@@ -300,8 +302,8 @@ def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpe
 
 
 def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> ServiceSpec:
-    """Return the spec with references to the versions that this deploy chose. Targets keep the names that the user
-    wrote."""
+    """Return the service spec with its secrets and configs pointing to the versions that this deploy chose. The file
+    names in the container stay as the user wrote them."""
 
     def rename(kind: Kind, files: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(

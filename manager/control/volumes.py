@@ -28,8 +28,8 @@ from pyswarm.status.wording import advice
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
-    """Set the node that has the volume's data, or "" for none, so that it can start on any node. Raises NotFound for an
-    unknown node."""
+    """Set the volume's home node, which is the node that has its data. With "", the volume has no home and its tasks
+    can start on any node. Raises NotFound for an unknown node."""
     node_id = query.find(tx.view, "node", node).id if node else ""
     move = volume.move
     if move is not None and not move.snapshot and move.to == node_id and tx.view.is_ready(volume.node_id):
@@ -60,17 +60,17 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Start moving the volume to a node, together with the other volumes of its tasks. Raises NotFound for an unknown
     node, and Conflict if the volume has no home node or either node is unavailable."""
     to = query.find(tx.view, "node", node)
-    assert isinstance(to, Node), "it is one"
+    assert isinstance(to, Node), "a lookup of kind node returns a Node"
     name = volume.spec.name
     if not volume.node_id:
         raise Conflict(
-            f"volume {name} has no home node to move from: each node has its own, or it has never been used"
+            f"volume {name} has no home node to move from: it is a per-node volume, or no task has used it yet"
         )
     if not tx.view.is_ready(volume.node_id):
         host = tx.view.hostname(volume.node_id)
         raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, is unreachable")
     if reason := node_reason((), to):
-        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: it is {reason}")
+        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: the node is {reason}")
     if volume.node_id == to.id:
         return volume
     group = together(tx.view, volume)
@@ -97,9 +97,10 @@ def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
 def restore_volume(
     tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
 ) -> Volume:
-    """Restore a backup of the volume and, unless `only`, the backups of its consistency group from the same moment: on
-    the given node, else the home, else a node where the services can run. Tasks keep running until the backups have
-    been fetched. Raises Conflict when there are no backups, or no such node takes these tasks."""
+    """Restore the volume from a backup. Unless `only` is set, the other volumes of its consistency group are restored
+    to the same point in time. The target is the given node, else the volume's home node, else any node on which its
+    services can run. Tasks keep running until the backups have been fetched. Raises Conflict if there are no backups,
+    or no suitable node."""
     name = volume.spec.name
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(name))
@@ -113,16 +114,16 @@ def restore_volume(
     to = tx.view.get(Node, wanted) or next(iter(fitting), None)
     if to is None:
         raise Conflict(
-            f"volume {name} cannot be restored: no node can run its services; specify one with --node"
+            f"volume {name} cannot be restored: no node can run its services; specify a node with --node"
         )
     in_use = tx.view.is_ready(volume.node_id) and users(tx.view, name, volume.node_id)
     refused = f"volume {name} cannot be restored on node {to.description.hostname}"
     if reason := node_reason((), to):
-        raise Conflict(f"{refused}: it is {reason}; specify another one with --node")
-    # If all machines were lost none fits, and restoring the data comes first
+        raise Conflict(f"{refused}: the node is {reason}; specify another node with --node")
+    # After the loss of all machines no node may fit the services, but restoring the data comes first
     if fitting and to not in fitting:
         raise Conflict(
-            f"{refused}: its services may not run there; they can run on {fitting[0].description.hostname}"
+            f"{refused}: the volume's services may not run there; they can run on {fitting[0].description.hostname}"
         )
     if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, group, to)):
         raise Conflict(f"{refused}: {reason}")
@@ -173,8 +174,8 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
 
 
 def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
-    """Return warnings about services that will wait for a volume's node, and about volumes that several tasks share or
-    each have separately."""
+    """Return deploy warnings about volumes: a service must wait for the node that has its volume, several tasks share
+    one volume, or each node gets a separate volume."""
     return [
         note
         for service in services
@@ -189,9 +190,9 @@ def _note(view: View, service: Service, mount: Mount) -> str:
     elsewhere = roams(volume, mount)
     if (volume is not None and volume.scattered) or (not elsewhere and spread_out(view, name, volume)):
         return (
-            f"volume {name}: each node has its own, with the data that {service.spec.name} writes there; "
-            "set `x-pyswarm: {per_node: true}` on the volume if this is intended, or `false` to run all "
-            "tasks on one node"
+            f"volume {name}: each node has its own volume, with only the data that {service.spec.name} writes "
+            "on that node; set `x-pyswarm: {per_node: true}` on the volume if this is intended, or "
+            "`per_node: false` to run all tasks on one node"
         )
     if elsewhere:
         return ""
@@ -206,14 +207,15 @@ def _note(view: View, service: Service, mount: Mount) -> str:
     if service.replicas > 1 and writers(view, name):
         return (
             f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one "
-            "node; `x-pyswarm: {per_node: true}` on the volume gives each node its own, and "
-            "`{volumes_per_slot: true}` on the service gives each task its own"
+            "node; `x-pyswarm: {per_node: true}` on the volume gives each node its own volume, and "
+            "`{volumes_per_slot: true}` on the service gives each task its own volume"
         )
     return ""
 
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
-    """Return deploy warnings for protected volumes: groups that are only partly covered, and long freezes."""
+    """Return deploy warnings for volumes with replication or backups: when only some volumes of a consistency group are
+    protected, and when each copy will pause the service for long."""
     found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
     notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
     return list(dict.fromkeys(notes))
@@ -228,8 +230,8 @@ def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
         ):
             if has and lacks:
                 yield (
-                    f"volume {other.name} has no {what}, although it is used together with {spec.name}: "
-                    f"set `{what}` on both"
+                    f"volume {other.name} has no {what}, although it is used together with {spec.name}: set "
+                    f"`{what}` on both volumes"
                 )
     home = view.get(Node, volume.node_id)
     nodes = [home] if home is not None else _fitting(view, volume)

@@ -1,8 +1,8 @@
 """Computes each node's assignments: its tasks, their dependencies, and its network and ingress tables.
 
 `assignments_for` returns the complete set for one node. `Tracker` remembers what each connected node was sent, and
-computes each node's delta after a commit. Of a table, only changed members and ports are sent, so the cost depends on
-the changes in a network and not on its size."""
+computes each node's delta after a commit. For a network or ingress table, only the changed members and ports are sent,
+so the cost depends on the changes in a network and not on its size."""
 
 from __future__ import annotations
 
@@ -53,7 +53,8 @@ class _NodeState:
     proxy: bool
     """Whether the node runs a proxy, and so has the proxy table."""
     successors: dict[str, Task]
-    """The successors whose preflight the node runs, by id."""
+    """The ids of the replacement tasks for which the node runs a preflight check (pulling images and checking
+    mounts)."""
 
 
 def assignments_for(view: View, node_id: str) -> Assignments:
@@ -99,7 +100,7 @@ def _complete(now: _NodeState, tables: Tables) -> Assignments:
 
 
 def _delta(before: _NodeState, now: _NodeState, tables: Tables) -> Assignments | None:
-    """Return the delta for a node that has `before`, or None if nothing has changed."""
+    """Return the changes to send to a node whose last assignments were `before`, or None if nothing has changed."""
     whole, changes = _table_changes(before.networks, now.networks, tables)
     ingress, ingress_changes = _ingress_changes(before.ingress, now.ingress, tables.ingress)
     tasks = tuple(
@@ -135,8 +136,8 @@ def _whole_proxy_table(now: _NodeState, tables: Tables) -> ProxyTable:
 def _table_changes(
     before: Mapping[str, int], now: Iterable[str], tables: Tables
 ) -> tuple[tuple[NetworkTable, ...], tuple[NetworkChange, ...]]:
-    """Return the network tables to send in full, and the changes to tables of which the node has the previous
-    version."""
+    """Compare a node's network tables with the current ones. Returns the tables to send in full, and the incremental
+    changes for tables whose previous version the node has."""
     whole: list[NetworkTable] = []
     changes: list[NetworkChange] = []
     for id in now:
@@ -153,7 +154,8 @@ def _table_changes(
 def _ingress_changes(
     before: int | None, now: int | None, table: IngressTable
 ) -> tuple[tuple[IngressPort, ...] | None, tuple[IngressChange, ...]]:
-    """Return the ingress table in full, or its changes."""
+    """Return the update of the ingress table for a node: the whole table, or only its changes if the node has the
+    previous version."""
     if before == now:
         return None, ()
     if now is None:
@@ -234,8 +236,8 @@ class Tracker:
         return _complete(now, tables)
 
     def _tables_of(self, view: View) -> Tables:
-        """Return the tables. If the view is a new one, the state was reloaded, so the tables and all nodes are checked
-        in full."""
+        """Return the network and ingress tables. A new `view` object means that the state was reloaded from the store,
+        so all tables and nodes are then checked in full."""
         if self._tables is None:
             self._tables = Tables(view)
         elif self._view is not view:
@@ -352,7 +354,8 @@ class Tracker:
         return deltas
 
     def _add_proxy_change(self, deltas: dict[str, Assignments], change: ProxyTable) -> None:
-        """Send the change to every node with a proxy, unless it is getting the whole table."""
+        """Add a change of the reverse proxy's routing table to the delta of every node that runs a proxy, unless that
+        node is getting the whole table."""
         for node_id, known in self._sent.items():
             delta = deltas.get(node_id, _NOTHING)
             if known.proxy and delta.proxy is None:
@@ -398,7 +401,7 @@ class Tracker:
             tables.ingress.renew(view, self._services)
 
     def _whole(self, view: View, nodes: Iterable[str]) -> dict[str, Assignments]:
-        """Recompute all assignments of these nodes."""
+        """Recompute the complete assignments of these nodes, instead of updating them incrementally."""
         assert self._tables is not None
         deltas: dict[str, Assignments] = {}
         for node_id in sorted(nodes):

@@ -31,7 +31,8 @@ R = TypeVar("R")
 
 
 class Conversation:
-    """One stream request and its answer. Closing it ends the streams at both ends."""
+    """One request from a manager to an agent (logs, exec or a node command), with the message streams in both
+    directions. Closing it ends the streams at both ends."""
 
     def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE) -> None:
         """`node_name` is used in errors. `depth` messages are buffered per direction."""
@@ -54,7 +55,7 @@ class Conversation:
         await self._put(self._inputs, message)
 
     async def finish_input(self) -> None:
-        """Signal the end of input to the agent."""
+        """Tell the agent that no more input follows."""
         await self._put(self._inputs, None)
 
     async def answers(self) -> AsyncIterator[AnswerMessage]:
@@ -63,7 +64,7 @@ class Conversation:
             async with asyncio.timeout(ANSWER_TIMEOUT):
                 await self._first(self.answered.wait())
         if self.lost and not self.answered.is_set():
-            raise Unavailable(f"node {self.node_name} has lost its connection")
+            raise Unavailable(f"the connection to node {self.node_name} was lost")
         if not self.answered.is_set():
             raise Unavailable(f"node {self.node_name} did not answer in {ANSWER_TIMEOUT:.0f} s")
         while (message := await self._get(self._answers)) is not None:
@@ -82,7 +83,7 @@ class Conversation:
             yield message
 
     async def over(self, pump: asyncio.Future[None]) -> None:
-        """Wait until `pump` has queued all of the agent's answers, or the requester has disconnected."""
+        """Wait until the task `pump` has queued all of the agent's messages, or the requester has disconnected."""
         await self._first(asyncio.wait({pump}))
 
     def close(self) -> None:
@@ -103,7 +104,7 @@ class Conversation:
         return await self._first(queue.get())
 
     async def _first(self, work: Coroutine[Any, Any, R]) -> R | None:
-        """Return the result of `work`, or None as soon as the conversation is closed."""
+        """Wait for `work` and return its result, or return None as soon as this request is closed."""
         return await first_result(work, self._closed.wait())
 
 
@@ -125,7 +126,8 @@ class LogBroker:
         return node_id in self._listeners
 
     async def listen(self, node_id: str) -> AsyncGenerator[Demand]:
-        """Yield the stream requests for one node. A new listener replaces the previous one and inherits its backlog."""
+        """Yield the logs, exec and command requests for one node's agent. A new listener replaces the previous one and
+        inherits its backlog."""
         queue: asyncio.Queue[Demand | None] = asyncio.Queue()
         former = self._listeners.get(node_id)
         if former is not None:
@@ -151,8 +153,8 @@ class LogBroker:
 
     @contextlib.asynccontextmanager
     async def ask(self, node_id: str, demand: Demand, depth: int = QUEUE) -> AsyncGenerator[Conversation]:
-        """Open a conversation with a node's agent. Raises Unavailable if the agent is not listening. `depth` messages
-        are buffered per direction."""
+        """Send a request to a node's agent, and return the two-way stream for it. Raises Unavailable if the agent is
+        not connected. `depth` messages are buffered per direction."""
         listener = await self._listener(node_id)
         demand = replace(demand, id=self._ids.new_id())
         conversation = Conversation(demand, node_id, self.name_of(node_id), depth)
@@ -171,13 +173,15 @@ class LogBroker:
                     await self._arrival.wait()
         listener = self._listeners.get(node_id)
         if listener is None:
-            raise Unavailable(f"node {self.name_of(node_id)} is not connected")
+            raise Unavailable(
+                f"node {self.name_of(node_id)} is not connected to the leader: check it with `pyswarm node ls`"
+            )
         return listener
 
     async def answer(
         self, node_id: str, messages: AsyncIterator[AnswerMessage]
     ) -> AsyncGenerator[AnswerInput]:
-        """Serve an agent's answer stream. Its first message identifies the request."""
+        """Receive the stream on which an agent responds to a request. Its first message identifies the request."""
         first = await anext(messages, None)
         conversation = self._conversations.get(first.demand_id) if first is not None else None
         if conversation is None or conversation.node_id != node_id or conversation.answered.is_set():

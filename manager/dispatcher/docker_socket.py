@@ -32,7 +32,7 @@ class DockerSocket:
     """Serves workers' connections to the Docker socket."""
 
     def __init__(self, controller: Controller, path: Path | None) -> None:
-        """`path` is this manager's own socket for Docker's clients."""
+        """`path` is this manager's Engine API socket, to which the connections are relayed."""
         self._controller = controller
         self._path = path
         self._talks: dict[str, set[asyncio.StreamWriter]] = {}
@@ -45,7 +45,7 @@ class DockerSocket:
         first = await anext(pieces, SocketPiece())
         await self._controller.read(
             lambda view: check(view, node_id)
-        )  # the client may have been silent for long
+        )  # the first message can arrive long after the connection opened
         talks = self._talks.setdefault(node_id, set())
         if len(talks) >= MOST:
             raise Unavailable(
@@ -72,7 +72,7 @@ class DockerSocket:
             writer.close()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        """Close a node's connections as soon as it loses permission."""
+        """Close a node's connections to the Docker socket as soon as the node loses permission to use it."""
         del revision
         for changed in changes:
             if not isinstance(changed.obj, Node) or changed.obj.id not in self._talks:
@@ -97,10 +97,13 @@ def check(view: View, node_id: str) -> None:
         name = view.hostname(node_id)
         raise PermissionDenied(
             f"containers on node {name} may not use the managers' socket: `pyswarm node update --label-add "
-            f"{docker_socket.NODE_LABEL}=true {name}` allows it, which gives root on that node control of the cluster"
+            f"{docker_socket.NODE_LABEL}=true {name}` allows it, but also gives that node's root user "
+            "control of the cluster"
         )
     if not any(
         alive(task.status.state) and docker_socket.mounted(task.spec.container)
         for task in view.tasks_of_node(node_id)
     ):
-        raise PermissionDenied("no task on this node mounts Docker's socket")
+        raise PermissionDenied(
+            "access to the managers' Docker socket is denied: no task on this node mounts Docker's socket"
+        )

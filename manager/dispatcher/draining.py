@@ -35,8 +35,9 @@ class ConnectionDraining:
     def begin(
         self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], deaf: Iterable[str]
     ) -> Mapping[str, Assignments]:
-        """Return a commit's deltas, with acknowledgement requests added for the tasks that it stops. `deaf` are
-        disconnected nodes that may have a table; when they will apply the change is unknown."""
+        """Return the assignment changes to send for a commit, with a request to acknowledge them wherever the commit
+        stops a task. `deaf` are disconnected nodes that may still route to the task; when they will apply the change is
+        unknown."""
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)
@@ -79,7 +80,7 @@ class ConnectionDraining:
 
 
 def _leaves(before: Task, after: Task) -> bool:
-    """Return whether this change tells a task that was getting traffic to stop."""
+    """Return whether this change stops a task that was receiving traffic."""
     return (
         healthy(before)
         and after.status.state == TaskState.RUNNING
@@ -88,8 +89,8 @@ def _leaves(before: Task, after: Task) -> bool:
 
 
 def _tables(delta: Assignments) -> frozenset[str] | None:
-    """Return the networks whose tables the delta changes, or None if it changes the ingress table, which affects all
-    networks."""
+    """Return the ids of the networks whose tables an assignment update changes, or None if it changes the ingress
+    table, which affects all networks."""
     if delta.ingress is not None or delta.ingress_changes:
         return None
     changed = [change.network_id for change in delta.network_changes]

@@ -1,7 +1,7 @@
 """Sends a service's new image to all of its nodes as soon as the service changes.
 
-A rolling update prepares one task after the other, so without this each node would start its transfer only when the
-previous node is done. A failure is of no consequence: the new task tries again, and reports the error."""
+A rolling update prepares one task at a time, so without this each node would start its transfer only when the previous
+node is done. A failed prefetch is harmless: the new task tries again, and reports the error."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from pyswarm.objects import Service, TaskState
 log = logging.getLogger(__name__)
 
 AT_ONCE = 64
-"""The most nodes that fetch ahead at the same time."""
+"""The maximum number of nodes that prefetch an image at the same time."""
 
 
 class ImagePrefetch:
@@ -28,11 +28,11 @@ class ImagePrefetch:
         self._controller = controller
         self._broker = broker
         self._waiting: dict[tuple[str, str], None] = {}
-        """Pairs of a service id and a node id, in order."""
+        """The queue of pending prefetches, as (service id, node id)."""
         self._news = asyncio.Event()
 
     async def run(self) -> None:
-        """Runs for as long as this manager is the leader."""
+        """Send the queued prefetch requests to the nodes, for as long as this manager is the leader."""
         self._controller.observe(self._observe)
         turns = asyncio.Semaphore(AT_ONCE)
         async with asyncio.TaskGroup() as group:
@@ -67,7 +67,7 @@ class ImagePrefetch:
                     if answer.reply is not None and answer.reply.kind in ("result", "error"):
                         return
         except PyswarmError as error:
-            log.debug("node %s did not fetch %s ahead: %s", node_id, asked.reference, error)
+            log.debug("node %s could not prefetch the image %s: %s", node_id, asked.reference, error)
 
 
 def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
@@ -84,6 +84,7 @@ def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
 
 
 def _can_prefetch(service: Service) -> bool:
-    """Only a digest is sure to name the same image when the task starts."""
+    """Return whether the service's image can be prefetched. It must be pinned, because only a digest is sure to name
+    the same image when the task starts."""
     container = service.spec.task.container
     return "@" in container.image and container.pull_policy != "never"

@@ -29,16 +29,16 @@ RELAYS = 32
 PER_SOURCE = 2
 """The most concurrent transfers of one image from one node."""
 PATIENCE = 60.0
-"""Seconds without any transfer of an image ending, after which a busy source is asked all the same."""
+"""Seconds to wait for any transfer of an image to finish. After that, a source node is used even though it is busy."""
 DEPTH = 4
 """The number of 256 KiB pieces buffered per transfer."""
 MOST_ASKED = 10
-"""The most nodes that are asked for an image, besides those that have just received it."""
+"""The maximum number of nodes that are asked for an image, in addition to those that have just received it."""
 
 
 @dataclass(slots=True)
 class _Spread:
-    """The transfers of one image, for as long as any node is fetching it."""
+    """Tracks the node-to-node transfers of one image, for as long as any node is fetching it."""
 
     fetching: Counter[str] = field(default_factory=Counter[str])
     sending: Counter[str] = field(default_factory=Counter[str])
@@ -47,7 +47,8 @@ class _Spread:
     """Set, and replaced, whenever a transfer ends."""
 
     async def source(self, likely: Sequence[str], tried: Sequence[str]) -> str:
-        """Wait for a node that may have the image and is not busy with it. Returns "" if all have been tried."""
+        """Wait for a source node that may have the image and has a free transfer slot. Returns "" if all candidates
+        have been tried."""
         while True:
             nodes = [id for id in (*likely, *self.received) if id not in tried and not self.fetching[id]]
             free = [id for id in nodes if self.sending[id] < PER_SOURCE]
@@ -63,14 +64,15 @@ class ImageRelay:
         self._broker = broker
         self._turns = asyncio.Semaphore(RELAYS)
         self._spreads: dict[tuple[str, str], _Spread] = {}
-        """By reference and architecture."""
+        """The transfers in progress, by image reference and architecture."""
 
     async def copy(
         self, reference: str, node_id: str, have: tuple[str, ...] = (), token: str = ""
     ) -> AsyncGenerator[ImagePiece]:
-        """Yield the pieces of an image that a task on `node_id` needs, without the layers in `have`; none if they go
-        straight to the node, which `token` allows. Raises PermissionDenied if no such task needs the image, NotFound
-        if none of the likely nodes provides it, and Unavailable if the transfer breaks."""
+        """Yield the chunks of an image that a task on `node_id` needs, without the layers in `have`. Nothing is yielded
+        if the source node sends the image directly, which `token` authorizes. Raises PermissionDenied if no task on the
+        node needs the image, NotFound if none of the likely nodes provides it, and Unavailable if the transfer
+        breaks."""
         likely = await self._controller.read(lambda view: holders(view, reference, node_id))
         view = self._controller.state.view
         key = reference, _architecture(view, node_id)
@@ -106,10 +108,11 @@ class ImageRelay:
             spread.fetching[node_id] -= 1
             if not spread.fetching.total():
                 del self._spreads[key]
-        raise NotFound(f"no other node has the image {reference}")
+        raise NotFound(f"no other node has the image {reference}: build it again, or push it to a registry")
 
     async def _from(self, source: str, request: CopyImage | SendImage) -> AsyncGenerator[ImagePiece | None]:
-        """Yield the pieces that a node responds with, and None when it begins a direct transfer."""
+        """Request an image from the `source` node and yield its chunks. Yields None when the source starts sending
+        directly to the target node instead."""
         demand = Demand(id="", command=request.command(source, eof=False))
         async with self._turns, self._broker.ask(source, demand, DEPTH) as conversation:
             async for answer in conversation.answers():
@@ -156,7 +159,8 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
         *(node.id for node in managers[1:]),
     ]
     able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
-    # The digest of an index stands for another image on each architecture. But a node may have built one for another.
+    # A multi-platform digest names a different image on each architecture, so prefer nodes of the same architecture.
+    # The others are still asked, because they may have cross-built the image.
     able.sort(key=lambda id: _architecture(view, id) != _architecture(view, node_id))
     return able[:MOST_ASKED]
 
@@ -173,7 +177,7 @@ def _architecture(view: View, node_id: str) -> str:
 
 
 def _coming(view: View, node_id: str) -> list[Task]:
-    """Return the tasks whose successors will run on this node, because their volumes are moving to it."""
+    """Return the tasks whose replacements will run on this node, because their volumes are moving to it."""
     moving = [v for v in view.volumes() if v.move is not None and v.move.to == node_id]
     return [task for volume in moving for task in users(view, volume.spec.name, volume.node_id)]
 

@@ -25,7 +25,7 @@ Answering = Callable[[Collection[str]], Awaitable[Collection[str]]]
 
 
 class SilentMachines:
-    """Probes the machines of nodes that are down, for as long as they answer."""
+    """Probes the machines of nodes that are marked down, until the machines stop responding too."""
 
     def __init__(self, controller: Controller, answering: Answering) -> None:
         self._controller = controller

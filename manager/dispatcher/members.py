@@ -31,7 +31,7 @@ from pyswarm.validation.templating import task_context
 
 
 def healthy(task: Task) -> bool:
-    """Return whether the task gets load-balanced connections."""
+    """Return whether the task may receive load-balanced connections."""
     if not standalone.depends_on_health(task):
         return wanted(task) and holds_resources(task) and bool(task.status.started_at or running(task))
     return (
@@ -53,7 +53,8 @@ def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
 
 
 def member_of(view: View, task: Task, network_id: str) -> Member | None:
-    """Return the task's entry in the network's table, or None if it has none."""
+    """Return the task's entry in the network's table of members (addresses and DNS names), or None if the task is not a
+    member."""
     if not holds_resources(task):
         return None
     attachment = next((a for a in task.networks if a.network_id == network_id), None)
@@ -80,8 +81,8 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
 
 
 def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tuple[str, ...]:
-    """Return the DNS names of this one task: its task name, slot name, host name and short id. Names of its service are
-    left to the service. A task without a service also gets its aliases."""
+    """Return the DNS names of this one task: its task name, slot name, host name and short id. The service's names are
+    not included. A task without a service also gets its aliases."""
     names: dict[str, None] = {}
     if task.service_name:
         names[task.name] = None

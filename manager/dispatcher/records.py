@@ -78,8 +78,9 @@ def mark_restarting(tx: Transaction, node_id: str) -> None:
 
 
 def still_down(tx: Transaction, left_out: float) -> None:
-    """Correct the down times of nodes after the clock was set forward by `left_out` seconds. A partitioned node keeps
-    its own time (`node_agent.fence`), and must have stopped its tasks before their volumes fail over."""
+    """Correct the stored times at which nodes went down, after the leader's clock jumped forward by `left_out` seconds.
+    Otherwise their volumes would fail over early: a partitioned node counts on its own clock (`node_agent.fence`), and
+    must have stopped its tasks first."""
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
             tx.put(replace(node, status=replace(node.status, since=node.status.since + left_out)))

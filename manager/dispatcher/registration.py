@@ -50,16 +50,18 @@ def check(request: SessionRequest) -> None:
         if len(text) > MAX_NAME or not text.isprintable():
             problems.append(f"description.{name}: must be printable text of at most {MAX_NAME} characters")
     if any(not text.isprintable() for each in said.findings for text in (each.check, each.text, each.remedy)):
-        problems.append("description.findings: must be printable")
+        problems.append("description.findings: must be printable text")
     if said.wireguard_key and not _WIREGUARD_KEY.fullmatch(said.wireguard_key):
         problems.append("description.wireguard_key: not a key of 32 bytes in base64")
     if not all(map(_is_subnet, said.subnets)):
         problems.append("description.subnets: not a subnet like 10.10.0.0/24")
     amounts = (said.resources.nano_cpus, said.resources.memory, *(g.value for g in said.resources.generic))
     if any(not 0 <= amount <= MAX_AMOUNT for amount in amounts):
-        problems.append("description.resources: an amount is negative or too large")
+        problems.append(
+            "description.resources: a CPU, memory or generic resource amount is negative or too large"
+        )
     if len(wire.to_bytes(request)) > MAX_BYTES:
-        problems.append(f"description: more than {MAX_BYTES} bytes")
+        problems.append(f"description: the node's description has more than {MAX_BYTES} bytes")
     if problems:
         raise Invalid("registration: " + "; ".join(problems))
 
@@ -88,7 +90,8 @@ def _host_port(name: str, text: str) -> list[str]:
 
 
 def _storable(reason: Reason) -> bool:
-    """Return whether an agent's reason is small and flat. Protobuf cannot read back deeply nested messages."""
+    """Return whether a status reason from an agent is small and shallow enough to store. Protobuf cannot read back
+    deeply nested messages."""
     flat = not any(cause.causes for cause in reason.causes)
     return (
         flat

@@ -66,22 +66,23 @@ SHORTEST_LOOK, LONGEST_LOOK = 0.05, 1.0
 """The bounds, in seconds, on the time between two heartbeat checks. Within them, a check runs when the next heartbeat
 could be overdue. A single-node cluster is checked only as often as its node sends heartbeats."""
 OVERSLEPT = 0.1
-"""Seconds by which a check may be late before this process counts as having been stalled."""
+"""Seconds by which a heartbeat check may run late before the manager assumes that its own process was stalled."""
 NEW_LEADER_GRACE = 2.0
-"""The multiple of the usual grace period within which a node must register with a new leader."""
+"""After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
 RESTART_GRACE = 15.0
-"""Additional seconds for an agent whose connection was closed, or whose machine still answers. Both show that the
-machine is alive, so its supervisor will restart the agent, which adopts the containers."""
+"""Additional seconds before a node is marked down if its agent's connection was closed, or its machine still answers
+probes. Both show that the machine is alive, so its supervisor will restart the agent, which adopts the containers."""
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
 BEATS = 100
-"""The most heartbeats per second that a manager asks for. With more nodes the period grows, so that a thousand nodes
-each send one every 10 seconds."""
+"""The maximum number of heartbeats per second that the leader asks of all nodes together. With more nodes the period
+grows, so that a thousand nodes each send one every 10 seconds."""
 LONE_PERIOD = 10.0
 """The least number of seconds between heartbeats in a single-node cluster, which has nowhere to fail over to."""
 QUEUE = 1_000
-"""The most deltas buffered for a node. Beyond that its stream is closed, and it starts again with a complete set."""
+"""The maximum number of assignment updates buffered for a node. Beyond that, its stream is closed and it reconnects to
+get its complete assignments."""
 
 
 @dataclass(slots=True, eq=False)
@@ -111,8 +112,8 @@ class Session:
 
 
 def cut_off(queue: asyncio.Queue[Assignments | None]) -> None:
-    """End a stream immediately, even if its queue is full. The queued deltas are useless to an agent that starts
-    over."""
+    """End an agent's assignment stream immediately, even if its queue is full. The queued updates are dropped, because
+    the agent gets its complete assignments when it reconnects."""
     while not queue.empty():
         queue.get_nowait()
     queue.put_nowait(None)
@@ -133,8 +134,8 @@ class Dispatcher:
         answering: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
         docker_socket: Path | None = None,
     ) -> None:
-        """`answering` returns which of the given IP addresses still answer, whatever their agents do. `docker_socket`
-        is this manager's Engine API socket."""
+        """`answering` probes the given IP addresses and returns those whose machines respond, even if their agents do
+        not. `docker_socket` is this manager's Engine API socket."""
         self._controller = controller
         self._tracker = tracker
         self._broker = broker
@@ -151,7 +152,8 @@ class Dispatcher:
         self._unheard: dict[str, float] = {}
         """The monotonic deadlines of nodes that are READY but have no session with this leader."""
         self._takeover_ends = 0.0
-        """Until when such a node is waited for if its machine answers; monotonic seconds."""
+        """The monotonic time until which a new leader waits for a node to register, provided that its machine answers
+        probes."""
         self.stats: dict[str, ContainerStats] = {}
         """The latest stats of each running task."""
         self.figures = Figures(clock)
@@ -237,7 +239,7 @@ class Dispatcher:
     def _session(self, session_id: str, peer: Peer) -> Session:
         session = self._sessions.get(peer.node_id)
         if session is None or session.id != session_id:
-            raise NotFound("this session has ended: register again")
+            raise NotFound("this agent's session has ended: the agent must register with the leader again")
         return session
 
     async def heartbeat(self, request: HeartbeatRequest, peer: Peer) -> HeartbeatResponse:
@@ -253,7 +255,7 @@ class Dispatcher:
         containers."""
         self._drop(peer.node_id)
         await self._controller.submit(lambda tx: mark_left(tx, peer.node_id))
-        log.info("node %s has left", peer.node_id)
+        log.info("node %s has left the cluster or is shutting down", peer.node_id)
         return Empty()
 
     # ------------------------------------------------------------------------------ liveness
@@ -293,7 +295,7 @@ class Dispatcher:
         self._takeover_ends = deadline + RESTART_GRACE
 
     def _forgive(self, lost: float) -> None:
-        """Extend all deadlines by the `lost` seconds for which this process was stalled."""
+        """Extend all heartbeat deadlines by the `lost` seconds for which this manager's process was stalled."""
         if lost > 0:
             for session in self._sessions.values():
                 session.last_beat += lost
@@ -308,7 +310,8 @@ class Dispatcher:
         return now > _deadline(session, *self._rhythm())
 
     async def _still_reachable(self, silent: Sequence[str]) -> Collection[str]:
-        """Return those of the silent nodes whose machines still answer, and give them more time."""
+        """Probe the machines of nodes that have missed their heartbeats. Returns the nodes whose machines still
+        respond, and extends their deadlines."""
         if self._answering is None or not silent:
             return ()
         addresses = {node_id: self._address(node_id) for node_id in silent}
@@ -327,7 +330,8 @@ class Dispatcher:
         return node.status.addr if node is not None else ""
 
     def _agent_expected(self, node_id: str, *, registered: bool) -> bool:
-        """Return whether a silent agent is expected back: it announced a restart, or is looking for the new leader."""
+        """Return whether an agent that missed its heartbeats is expected back: it announced a restart, or is still
+        looking for the new leader."""
         node = self._controller.state.view.get(Node, node_id)
         announced = node.status.restarting_since if node is not None else 0.0
         if announced and abs(self._clock.now() - announced) < ANNOUNCED_RESTART_GRACE:
@@ -504,7 +508,8 @@ class Dispatcher:
 
 
 def _deadline(session: Session, period: float, grace: float) -> float:
-    """Return when the session's node is down unless it sends a heartbeat, given one every `period` seconds."""
+    """Return the time at which the session's node counts as down unless another heartbeat arrives. Heartbeats are
+    expected every `period` seconds."""
     due = session.last_beat + max(session.period, period) * grace
     last = due + RESTART_GRACE
     return last if session.cut else min(max(due, session.answered + period), last)

@@ -37,17 +37,19 @@ from pyswarm.objects import (
 from pyswarm.specs import PortConfig
 
 MOST_SINGLE_PORTS = 16
-"""A service with more ingress ports has one entry for all of them."""
+"""A service with more ingress ports than this gets one combined entry in the ingress table, instead of one entry per
+port."""
 
 
 class MemberTable:
-    """One network's table, updated member by member. Each change increases `number` by one, and `change` describes the
-    difference from the previous version."""
+    """One network's table of members (task addresses and DNS names), updated incrementally. Each change increases
+    `number` by one, and `change` describes the difference from the previous version."""
 
     def __init__(self, view: View, network: Network) -> None:
         self.number = 0
         self.change: NetworkChange | None = None
-        """None if the network itself changed, in which case nodes need the whole table."""
+        """The difference from the table's previous version, or None if the network itself changed and nodes need the
+        whole table."""
         self._network = network
         self._members: dict[str, Member] = {}
         self._services: dict[str, ServiceEntry] = {}
@@ -63,8 +65,8 @@ class MemberTable:
         return list({**there, **dict.fromkeys(self._members)})
 
     def renew(self, view: View, network: Network, task_ids: Iterable[str], *, stale: bool) -> bool:
-        """Read these tasks from the view and, with `stale`, the network and its services too. Returns whether the table
-        changed."""
+        """Update the table's entries for these tasks from the cluster state. With `stale`, also update the network's
+        settings and its services. Returns whether the table changed."""
         members, removed = self._renew_members(view, task_ids)
         services, removed_services, node_addrs, same = (), (), None, True
         if stale:
@@ -123,8 +125,8 @@ class MemberTable:
         return addresses
 
     def _renew_tunnel_ends(self, view: View) -> tuple[TunnelEnd, ...] | None:
-        """Update the tunnel endpoints: those of nodes with members, or of all nodes on the ingress network, since any
-        node may accept a connection."""
+        """Update the table's VXLAN tunnel endpoints. These are the nodes that have tasks on the network; for the
+        ingress network they are all nodes, since any node may accept a connection."""
         if not self._network.spec.encrypted:
             return None
         if self._network.spec.ingress:
@@ -201,7 +203,8 @@ class IngressTable:
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
     def renew(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
-        """Read these services, and the given tasks of each, from the view. Returns whether the table changed."""
+        """Update the table's entries for these services, and for the given tasks of each, from the cluster state.
+        Returns whether the table changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
         if not changed:
             return False
@@ -211,7 +214,8 @@ class IngressTable:
         return True
 
     def replace(self, other: IngressTable) -> None:
-        """Take over the content of a rebuilt table. If it differs, nodes need the whole table instead of a change."""
+        """Replace this table's content with that of a rebuilt table. If the content differs, nodes are sent the whole
+        table instead of an incremental change."""
         same = other.value == self.value and other.network_id == self.network_id
         number = self.number if same else self.number + 2
         vars(self).update(vars(other))
@@ -259,7 +263,8 @@ class IngressTable:
 
 
 def with_single_ports(assignments: Assignments) -> Assignments:
-    """Return the assignments for an agent before 0.3.0, which knows one port per entry of the ingress table."""
+    """Return the assignments converted for an agent older than 0.3.0, which supports only one port per entry of the
+    ingress table."""
 
     def single(table: tuple[IngressPort, ...]) -> tuple[IngressPort, ...]:
         return tuple(sorted(single_ports(table), key=ingress_order))

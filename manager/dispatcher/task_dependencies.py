@@ -26,7 +26,8 @@ def is_dispatched(task: Task) -> bool:
 
 
 def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
-    """Return the successors that the node of these tasks is asked to get ready for."""
+    """Return the tasks that will replace these tasks, and for which their node must run a preflight check (pull images,
+    check mounts)."""
     named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
     return [successor for successor in named if successor is not None and live(successor)]
 

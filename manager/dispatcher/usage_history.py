@@ -29,7 +29,7 @@ class _TaskUse:
 
 
 class _Past:
-    """One value per minute for a service, node or machine."""
+    """The usage history of one service, node or machine, with one sample per minute."""
 
     __slots__ = ("cpu", "disk", "memory")
 

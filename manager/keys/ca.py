@@ -43,7 +43,7 @@ class Authority:
     """The CA's operations on the cluster record. Keys are decrypted when needed and not kept."""
 
     def __init__(self, sealer: Sealer, clock: Clock, outside: Outside | None = None) -> None:
-        """`outside` calls the cluster's external CAs, if it has any."""
+        """`outside` is the client for the cluster's external CAs, if it has any."""
         self._sealer = sealer
         self._clock = clock
         self._outside = outside if outside is not None else Cfssl()
@@ -71,7 +71,7 @@ class Authority:
 
     def _pair(self, signer: Signer) -> pki.KeyPair:
         if not signer.key:
-            raise Conflict("this cluster uses an external CA: certificates must be issued there")
+            raise Conflict("this cluster uses an external CA: certificates must be issued by that CA")
         return pki.KeyPair(signer.cert.encode(), self._sealer.open(signer.key))
 
     # ---------------------------------------------------------------------------------------- rotation
@@ -91,11 +91,15 @@ class Authority:
         ca = cluster.root_ca
         if pki.trusts(ca.cert, cert):
             if ca.rotation is None:
-                raise Conflict("the cluster already has this root CA")
+                raise Conflict(
+                    "the cluster already has this root CA: specify a different certificate to rotate to"
+                )
             return replace(cluster, spec=spec, root_ca=replace(ca, rotation=None))
         for root in (ca.cert, ca.rotation.cert if ca.rotation is not None else ""):
             if root and not pki.trusts(root, cert) and pki.same_key(root, cert):
-                raise Invalid("the new root CA has the same key as the current one: it needs a new key")
+                raise Invalid(
+                    "the new root CA has the same key as the current root CA: a rotation needs a new key"
+                )
         crossed = self._cross_signed(cluster, new, now)
         self._check_new_root(cluster, new, cas, crossed, now)
         rotation = RootRotation(cert=cert, key=self._sealer.seal(new.key), cross_signed=crossed)
@@ -119,7 +123,7 @@ class Authority:
         """Return the new root, without a key if an external CA has it."""
         if not request.cert:
             if request.key or request.external_cas:
-                raise Invalid("the CA's certificate is also required: --ca-cert FILE")
+                raise Invalid("the CA's certificate is also required: specify it with --ca-cert FILE")
             return pki.create_root(now)
         root = pki.KeyPair(pki.bundle([request.cert]).encode(), request.key.encode())
         if request.key:
@@ -208,7 +212,8 @@ class Authority:
         return self._certificate(cluster, csr, pki.Subject(node.id, role, cluster.id, _addresses(node)), life)
 
     async def sign_soon(self, cluster: Cluster, csr: str, node: Node) -> str:
-        """Like `sign`, without blocking the event loop on an external CA."""
+        """Sign the node's certificate request like `sign`, but without blocking the event loop while an external CA
+        responds."""
         if signer_of(cluster.root_ca).key:
             return self.sign(cluster, csr, node)
         return await asyncio.to_thread(self.sign, cluster, csr, node)
@@ -298,7 +303,9 @@ class CAService:
         for _ in range(_ATTEMPTS):
             known = await self._store.get("node", node_id)
             if known is not None and not isinstance(known, Node):
-                raise Conflict(f"the id {node_id} belongs to an object that is not a node")
+                raise Conflict(
+                    f"cannot join with the node id {node_id}: the id belongs to an object that is not a node"
+                )
             if known is None and role == "manager":
                 await self._check_etcd(request.etcd_version)
             node = known if known is not None else self._new_node(node_id, role, request)
@@ -322,7 +329,10 @@ class CAService:
         """Issue a new certificate, with its current role, to a node that presents its old one."""
         cluster = await self._cluster()
         if peer.cluster_id != cluster.id:
-            raise PermissionDenied("the certificate belongs to another cluster")
+            raise PermissionDenied(
+                "the node's certificate belongs to another cluster: run `pyswarm leave` on the node, and "
+                "join again"
+            )
         for _ in range(_ATTEMPTS):
             node = await self._store.get("node", peer.node_id)
             if not isinstance(node, Node):
@@ -341,7 +351,7 @@ class CAService:
     def _new_node(self, id: str, role: NodeRole, request: IssueRequest) -> Node:
         now = self._clock.now()
         if request.availability not in ("active", "pause", "drain"):
-            raise Invalid(f"availability {request.availability!r}: use active, pause or drain")
+            raise Invalid(f"invalid availability {request.availability!r}: use active, pause or drain")
         spec = replace(NodeSpec(role=role), availability=request.availability)
         return Node(
             id=id,

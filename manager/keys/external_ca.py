@@ -32,7 +32,8 @@ _UNITS: Mapping[pki.Role, str] = {
 
 
 class Outside(Protocol):
-    """Signs certificates when the cluster does not have the root's key. Calls block."""
+    """The interface of an external CA, which signs certificates when the cluster does not have the root's key. Its
+    calls block."""
 
     def sign(
         self, cas: Sequence[ExternalCA], root: str, csr: str, subject: pki.Subject, now: float
@@ -45,8 +46,8 @@ class Cfssl:
     """A client for CAs that use cfssl's protocol."""
 
     def __init__(self, certs: Path | None = None) -> None:
-        """`certs` holds this manager's `node.pem` and `node.key`, which authenticate it to the CA. With None it calls
-        without a certificate, as the first manager must to get its own."""
+        """`certs` holds this manager's `node.pem` and `node.key`, which authenticate it to the CA. With None, the
+        client presents no certificate; the first manager needs that to get its own certificate."""
         self._certs = certs
 
     def sign(self, cas: Sequence[ExternalCA], root: str, csr: str, subject: pki.Subject, now: float) -> bytes:
@@ -72,7 +73,8 @@ class Cfssl:
     def _asked(
         self, cas: Sequence[ExternalCA], root: str, body: object, check: Callable[[bytes], None]
     ) -> bytes:
-        """Try each CA of this root, and return the first valid certificate."""
+        """Send the request to each external CA that is configured for this root in turn, and return the first valid
+        certificate."""
         mine = [ca for ca in cas if pki.key_id(ca.ca_cert or root) == pki.key_id(root)]
         reasons: list[str] = []
         for ca in mine:
@@ -83,7 +85,10 @@ class Cfssl:
                 reasons.append(f"{ca.url}: {error}")
             else:
                 return cert
-        why = "; ".join(reasons) or "none is configured for this root (`pyswarm swarm update --external-ca`)"
+        why = "; ".join(reasons) or (
+            "no external CA is configured for this root certificate: add one with `pyswarm swarm update "
+            "--external-ca`"
+        )
         raise Unavailable(f"no external CA issued a certificate: {why}")
 
     def _post(self, url: str, root: str, body: object) -> bytes:
@@ -98,9 +103,11 @@ class Cfssl:
                 raw = answer.read(MAX_ANSWER + 1)
         except urllib.error.HTTPError as error:
             with error:
-                raise Unavailable(_reason(error.read(MAX_ANSWER)) or f"it answered {error.code}") from None
+                raise Unavailable(
+                    _reason(error.read(MAX_ANSWER)) or f"the CA answered with HTTP status {error.code}"
+                ) from None
         except (OSError, ValueError) as error:
-            raise Unavailable(f"it cannot be reached: {getattr(error, 'reason', error)}") from None
+            raise Unavailable(f"the CA cannot be reached: {getattr(error, 'reason', error)}") from None
         return _certificate(raw)
 
     def _tls(self, root: str) -> ssl.SSLContext:
@@ -139,14 +146,14 @@ def parse(text: str) -> ExternalCA:
 
 def _certificate(raw: bytes) -> bytes:
     if len(raw) > MAX_ANSWER:
-        raise Unavailable("its response is too long")
+        raise Unavailable("the CA's response is too long")
     try:
         answer = json.loads(raw)
         if answer["success"]:
             return str(answer["result"]["certificate"]).encode()
     except (ValueError, KeyError, TypeError):
-        raise Unavailable(f"its response is not in cfssl's format: {raw[:200]!r}") from None
-    raise Unavailable(_reason(raw) or "it refused without giving a reason")
+        raise Unavailable(f"the CA's response is not in cfssl's format: {raw[:200]!r}") from None
+    raise Unavailable(_reason(raw) or "the CA refused without giving a reason")
 
 
 def _reason(raw: bytes) -> str:
@@ -162,10 +169,11 @@ def _check(cert: bytes, root: str, csr: str, subject: pki.Subject, now: float) -
     who = pki.verify(cert, root, now)
     if (who.node_id, who.role, who.cluster_id) != (subject.node_id, subject.role, subject.cluster_id):
         raise PermissionDenied(
-            f"it issued a certificate for {who.node_id} as {who.role}, not for {subject.node_id} as {subject.role}"
+            f"the CA issued a certificate for {who.node_id} as {who.role}, not for {subject.node_id} as "
+            f"{subject.role}"
         )
     if not pki.is_for(cert, csr.encode()):
-        raise PermissionDenied("it issued a certificate for another key")
+        raise PermissionDenied("the CA issued a certificate for another key than the one in the request")
     missing = set(pki.names_of(subject)) - set(pki.names_in(cert))
     if missing:
-        raise PermissionDenied(f"its certificate lacks the names {', '.join(sorted(missing))}")
+        raise PermissionDenied(f"the issued certificate lacks the names {', '.join(sorted(missing))}")

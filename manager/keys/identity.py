@@ -34,8 +34,9 @@ async def follow_certificate(
     take: Callable[[TLS], Awaitable[None]],
     restart: Callable[[], Awaitable[None]],
 ) -> None:
-    """Run forever, calling `take` when the agent renews the certificate and `restart` when the trusted roots change.
-    The files are compared with what etcd has, because a renewal or an etcd restart can happen at any time."""
+    """Watch this node's certificate files forever. Calls `take` when the agent has renewed the certificate, and
+    `restart` when the trusted root CAs have changed. The files are compared with those that etcd has loaded, because a
+    renewal or an etcd restart can happen at any time."""
     while True:
         await asyncio.sleep(in_step(CERTIFICATE_CHECK))
         found = node_tls(config)
@@ -78,6 +79,6 @@ def served_certificate(config: NodeConfig, *, mutual: bool) -> grpc.ServerCreden
 
     first = fetch()
     if first is None:
-        raise Fatal(f"cannot read the node's identity in {config.certs}")
+        raise Fatal(f"cannot read the node's certificate and key in {config.certs}")
     renewed = cast("Callable[[], grpc.ServerCertificateConfiguration]", fetch)  # None means no change
     return grpc.dynamic_ssl_server_credentials(first, renewed, require_client_authentication=mutual)

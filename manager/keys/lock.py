@@ -48,10 +48,10 @@ def parse(text: str) -> bytes:
 
 
 class Vault:
-    """The keys on one manager's disk."""
+    """Stores one manager's private keys on disk, either as plain files or encrypted with the unlock key (autolock)."""
 
     def __init__(self, state: Path, run: Path) -> None:
-        """`run` is on a tmpfs."""
+        """`state` is the node's state directory, and `run` its run directory, which is on a tmpfs."""
         self._seal_key = state / nodeconfig.SEAL_KEY
         self._locked = state / nodeconfig.LOCKED_KEYS
         self._node_key = state / "certs" / "node.key"
@@ -61,8 +61,8 @@ class Vault:
 
     @property
     def locked(self) -> bool:
-        """Whether the unlock key is needed. An interrupted change of the lock leaves the keys unencrypted, and the next
-        `follow` completes it."""
+        """Whether the keys on disk are encrypted, so that the unlock key is needed. If enabling or changing the lock
+        was interrupted, the keys are still unencrypted, and the next `follow` call completes the change."""
         return self._locked.exists() and not self._seal_key.exists()
 
     def load(self) -> Sealer:

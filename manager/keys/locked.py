@@ -41,7 +41,7 @@ class LockedControl:
 
 
 class Unlocking:
-    """The `Lock` service of a locked manager."""
+    """Implements the `Lock` gRPC service while the manager is locked: it accepts the unlock key."""
 
     def __init__(self, vault: Vault) -> None:
         self._vault = vault
@@ -55,14 +55,15 @@ class Unlocking:
 
 
 class NotLocked:
-    """The `Lock` service of an unlocked manager."""
+    """Implements the `Lock` gRPC service while the manager is unlocked: it rejects unlock requests."""
 
     async def unlock(self, request: UnlockRequest, peer: Peer) -> Empty:
         raise Conflict("this manager is not locked")
 
 
 class VaultService:
-    """The `Vault` service, on a socket that only root can access."""
+    """Implements the `Vault` gRPC service, which returns the store's encryption keys on a socket that only root can
+    access."""
 
     def __init__(self, sealer: Sealer) -> None:
         self._sealer = sealer

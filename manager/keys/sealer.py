@@ -61,8 +61,9 @@ class Sealer:
         cipher = self._ciphers.get(header[1:])
         if cipher is None:
             raise Fatal(
-                "data in the store was encrypted with another key than this manager has: restore its file "
-                "`seal.key` from a backup, or let this manager leave and join again"
+                "data in the store was encrypted with another key than the one that this manager has: "
+                "restore the manager's file `seal.key` from a backup, or let this manager leave and join "
+                "again"
             )
         try:
             return cipher.decrypt(rest[:_NONCE_BYTES], rest[_NONCE_BYTES:], header)

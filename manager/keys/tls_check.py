@@ -15,12 +15,12 @@ from pyswarm.transport import pki
 _NO_CHECK_TIME = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME. The caller has already checked validity with its own clock."""
 _TURNS = 10
-"""More steps than any handshake takes."""
+"""The maximum number of handshake steps to simulate, which is more than any real handshake needs."""
 
 
 def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = "") -> None:
-    """Check that certificates signed by the root are accepted by nodes that trust it and, during a rotation, by nodes
-    that trust only the root `before` and receive the `chain`. Raises Invalid."""
+    """Raise Invalid unless nodes that trust the root CA accept the certificates that it signs. During a rotation, nodes
+    that trust only the old root (`before`) must accept them too, given the cross-signed certificate in `chain`."""
     subject = pki.Subject("trial", "manager", "trial", ("127.0.0.1",))
     check_signed(pki.issue(root, subject, now, chain=chain.encode()), root.cert)
     if before:
@@ -30,7 +30,9 @@ def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = 
 def check_signed(pair: pki.KeyPair, trust: bytes | str) -> None:
     """Raise Invalid unless a peer that trusts these roots accepts a manager with this certificate."""
     if reason := refusal(pair, trust, flags=_NO_CHECK_TIME):
-        raise Invalid(f"the CA cannot be used: a certificate that it has signed is refused: {reason}")
+        raise Invalid(
+            f"the CA cannot be used: a test certificate that it signed is refused in a TLS handshake: {reason}"
+        )
 
 
 def refusal(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
@@ -70,4 +72,4 @@ def _handshake(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
                 pass
         if not ends:
             return
-    raise ssl.SSLError("the handshake does not finish")
+    raise ssl.SSLError("the TLS handshake does not finish")

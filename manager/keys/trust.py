@@ -17,9 +17,9 @@ class Signer:
 
     cert: str
     key: bytes
-    """Encrypted, or empty if an external CA has the key."""
+    """The root's private key, encrypted. Empty if an external CA has the key."""
     chain: str = ""
-    """Appended to each certificate: this root, cross-signed by the previous one."""
+    """This root's certificate, cross-signed by the previous root. It is appended to each issued certificate."""
 
 
 def signer_of(ca: RootCA) -> Signer:

@@ -34,8 +34,8 @@ def reconcilers(
     use: Mapping[str, TaskUse] | None = None, proxies: Mapping[str, ProxyReport] | None = None
 ) -> tuple[Reconciler, ...]:
     """Return the orchestrator's reconcilers in order. `use` maps task ids to their resource usage for the autoscaler,
-    and the caller keeps it current. Without it nothing is autoscaled. `proxies` likewise has the report of each
-    node's proxy, for canary releases."""
+    and the caller keeps it current. Without `use`, nothing is autoscaled. `proxies` maps node ids to the traffic
+    reports of their reverse proxies, for canary releases."""
     return (
         ClockSkewReconciler(),
         RejoinedNodes(),

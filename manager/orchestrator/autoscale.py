@@ -28,9 +28,9 @@ class TaskUse:
     at: float = 0.0
     """Unix time of the last sample."""
     nano_cpus: float = 0.0
-    """Billionths of a core in use."""
+    """CPU usage, in billionths of a core."""
     memory: int = 0
-    """Bytes."""
+    """Memory usage, in bytes."""
     metrics: Mapping[str, float] = field(default_factory=dict[str, float])
 
 
@@ -79,9 +79,9 @@ STALE = 4 * PERIOD
 
 
 class Autoscaler:
-    """Sets `autoscale_status` for services with autoscaling. Keys: `("service", id)`.
+    """The reconciler that sets `autoscale_status` for services with autoscaling. Its work keys are `("service", id)`.
 
-    `use` maps a task's id to its usage; the caller keeps it current between rounds."""
+    `use` maps a task's id to its resource usage; the caller keeps it up to date."""
 
     def __init__(self, use: Mapping[str, TaskUse]) -> None:
         self._use = use
@@ -180,7 +180,8 @@ def _ratio(figures: list[float | None]) -> float | None:
 
 
 def _remember(status: AutoscaleStatus, recommended: int, now: float, window: float) -> AutoscaleStatus:
-    """Add the recommendation if it has changed, and drop those that ended before the window.
+    """Record the recommended replica count if it has changed, and drop recommendations that ended before the cooldown
+    window.
 
     Each entry is valid from its time until the next entry's, so an unchanged recommendation causes no write."""
     at, replicas = list(status.at), list(status.replicas)

@@ -20,18 +20,20 @@ from pyswarm.status.tasks import is_global, wanted
 
 
 class CapacityCheck:
-    """Answers capacity questions for one service, from one snapshot of the nodes."""
+    """Checks whether a service's new tasks would fit on a node, using one snapshot of the nodes' free resources."""
 
     def __init__(self, context: ServiceContext) -> None:
         self._context = context
         self._elsewhere: dict[Request, Reason | None] = {}
 
     def without(self, slot: Slot) -> Reason | None:
-        """Return why no node could run the slot's next task even without its current tasks, or None if one could."""
+        """Return why no node could run a replacement task for this slot (replica), even after the slot's current tasks
+        have stopped. Returns None if some node could."""
         return None if self.in_place(slot) else self.beside(slot)
 
     def in_place(self, slot: Slot) -> bool:
-        """Return whether the slot's next task would fit on the node of a current task, once that has stopped."""
+        """Return whether a replacement task for this slot (replica) would fit on the node of the current task, once the
+        current task has stopped."""
         request = self._request(slot)
         gone = {task.id for task in slot.live}
         for node_id in dict.fromkeys(task.node_id for task in slot.live):
@@ -41,7 +43,8 @@ class CapacityCheck:
         return False
 
     def beside(self, slot: Slot) -> Reason | None:
-        """Return why no node can run an additional task for this slot, or None if one can."""
+        """Return why no node can run a replacement task for this slot (replica) while the current task is still
+        running. Returns None if some node can."""
         request = self._request(slot)
         if is_global(self._context.service):
             node = self._context.view.get(Node, slot.node_id)
@@ -61,7 +64,7 @@ class CapacityCheck:
         return no_suitable_node(reasons)
 
     def _request(self, slot: Slot) -> Request:
-        """Return the placement request of the slot's next task."""
+        """Return the scheduler's placement request for the task that would replace this slot's current task."""
         task = blank_task(self._context.view, self._context.service, slot=slot.number, node_id=slot.node_id)
         networks = tuple(NetworkAttachment(network_id=wish.target) for wish in task.spec.networks)
         return request_of(replace(task, networks=networks), self._context.view)

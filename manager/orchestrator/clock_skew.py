@@ -45,7 +45,8 @@ class ClockSkewReconciler:
 
 
 def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) -> None:
-    """Reset job run times that lie in the future to now, once the clock has been stable for `SETTLED` seconds."""
+    """Reset cron jobs' last-run times that lie in the future to now, so that the jobs run again. This is done only once
+    the clock has been stable for `SETTLED` seconds."""
     for service in view.services():
         job = service.job_status
         if job is None or max(job.last_execution, job.scheduled_since) <= now:
@@ -63,7 +64,7 @@ def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) 
 
 
 def moved(obj: Object, back: _Move) -> Object:
-    """Return the object with `back` applied to each of its timestamps."""
+    """Return the object with each of its timestamps corrected by the function `back`."""
     obj = replace(obj, meta=replace(obj.meta, created_at=back(obj.meta.created_at)))
     match obj:
         case Node():
@@ -94,8 +95,8 @@ def _service(service: Service, back: _Move) -> Service:
 
 
 def _task(task: Task, back: _Move) -> Task:
-    """Apply `back` to the task's timestamps. Its remaining restart delay stays what it was when the task was
-    written."""
+    """Return the task with its timestamps corrected by the function `back`. Its remaining restart delay stays the same
+    as when the task was written."""
     status = replace(
         task.status,
         timestamp=back(task.status.timestamp),

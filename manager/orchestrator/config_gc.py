@@ -70,17 +70,18 @@ def _references(view: View, service: Service) -> list[Key]:
 
 
 def base_name(obj: Secret | Config) -> str:
-    """Return the name that all versions of the object share. The first version has that name itself."""
+    """Return the name that all versions of a stack's secret or config share. The first version has exactly this name;
+    later ones add a suffix."""
     return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
 
 
 def versions(view: View, kind: type[_File], name: str) -> list[_File]:
-    """Return all versions of a name, oldest first."""
+    """Return all versions of the secret or config with this base name, oldest first."""
     return sorted((o for o in view.all(kind) if base_name(o) == name), key=lambda o: o.meta.created_at)
 
 
 def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
-    """Return all versions of the object in its stack, including itself."""
+    """Return all versions of the secret or config that belong to its stack, including this one."""
     stack = obj.spec.labels.get(STACK_LABEL)
     return [o for o in versions(view, type(obj), base_name(obj)) if o.spec.labels.get(STACK_LABEL) == stack]
 
@@ -92,7 +93,8 @@ def _siblings(view: View, obj: Secret | Config) -> list[Key]:
 
 
 def _superseded(view: View, obj: Secret | Config) -> bool:
-    """Return whether a newer version exists. Objects that were not created by a stack are never collected."""
+    """Return whether a newer version of the secret or config exists. Objects that were not created by a stack deploy
+    never count as superseded."""
     if STACK_LABEL not in obj.spec.labels:
         return False
     age = (obj.meta.created_at, obj.id)
@@ -100,7 +102,8 @@ def _superseded(view: View, obj: Secret | Config) -> bool:
 
 
 def in_use(view: View, obj: Secret | Config) -> bool:
-    """Return whether a service, its previous spec, a live task or a kept revision refers to the object."""
+    """Return whether a service, its previous spec, a live task or a stored stack revision refers to the secret or
+    config."""
     if view.revisions_with_file(obj.id):
         return True
     key = _key(obj)

@@ -101,7 +101,8 @@ def _constraints_changed(before: Service, after: Service) -> bool:
 
 
 def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list[str]:
-    """Return the ids of the nodes whose tasks may need eviction, because the volume's home or its move has changed."""
+    """Return the ids of the nodes whose tasks may need eviction, because the volume's home node has changed or it is
+    being moved."""
     if after is None or after.node_id in ("", before.node_id):
         same = after is not None and after.move == before.move
         return [before.node_id] if before.node_id and not same else []
@@ -113,7 +114,8 @@ def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list
 
 
 def _readers_before(view: View, volume: Volume) -> list[str]:
-    """Return the ids of other nodes whose tasks mounted the volume before its first writer gave it a home node."""
+    """Return the ids of the other nodes whose tasks had mounted the volume before it got a home node. A volume gets its
+    home node when the first task that writes to it is placed."""
     tasks = (t for s in view.services_with_volume(volume.spec.name) for t in view.tasks_of_service(s.id))
     return sorted({t.node_id for t in tasks if t.node_id and t.node_id != volume.node_id})
 
@@ -123,7 +125,8 @@ def _live(after: object) -> bool:
 
 
 def _on_drained_node(view: View, task: Task) -> bool:
-    """Return whether the task is live on a drained node. It was only kept there until its successor would run."""
+    """Return whether the task is still live on a drained node. Such a task is only kept running until its replacement
+    runs."""
     node = view.get(Node, task.node_id) if live(task) else None
     return node is not None and node.empties
 
@@ -238,16 +241,16 @@ def _meets_constraints(view: View, node: Node, task: Task, now: float) -> bool:
 
 
 def _rollout_pending(service: Service, now: float) -> bool:
-    """Return whether an update is moving, or is about to move, the service's tasks to its current spec. If not, all
-    tasks met the current constraints when those were set, so it is the node that has changed."""
+    """Return whether an update is moving, or is about to move, the service's tasks to its current spec. If there is no
+    such update, a task that violates the constraints does so because its node has changed."""
     if service.update_status is None:
         return service.meta.updated_at >= now
     return service.update_status.state in (*ACTIVE_UPDATE, *PAUSED_UPDATE)
 
 
 def _has_successor(view: View, service: Service, task: Task) -> bool:
-    """Return whether the slot has a task of the service's current spec. The old task stays until that one runs, and
-    also if that one has failed."""
+    """Return whether the task's slot (replica) already has a replacement task of the service's current spec. The old
+    task is kept until the replacement runs, and also if the replacement has failed."""
     placement = service.spec.task.placement
     return any(
         other.spec.placement == placement and same_work(other, service.spec)

@@ -24,7 +24,8 @@ LOOK = 1.0
 
 
 def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """Return the ids of a drained node's tasks that keep running for now, and add their successors to the plan."""
+    """Start replacements for those tasks of a drained node that can move without downtime (start-first). Returns the
+    ids of the old tasks, which keep running for now."""
     staying: set[str] = set()
     for task in sorted(tasks, key=age_order):
         service = view.get(Service, task.service_id)
@@ -41,7 +42,8 @@ def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Ta
 
 
 def _overlaps(view: View, service: Service) -> bool:
-    """Return whether two tasks of a slot may run concurrently."""
+    """Return whether the service allows a task and its replacement to run at the same time (update order
+    `start-first`)."""
     return (
         service.spec.mode.kind == "replicated"
         and update_config(service.spec.update).order == "start-first"
@@ -63,14 +65,15 @@ def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
 
 
 def _still_starting(heir: Task, now: float) -> bool:
-    """Return whether the successor is still expected to start. One with an error and no node could not be placed."""
+    """Return whether a replacement task is still expected to start. A task that has an error and no node could not be
+    scheduled, so it is not."""
     lost = not heir.node_id and heir.status.err
     return not running(heir) and not lost and now < heir.meta.created_at + PATIENCE
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
-    """Return the slot as it will be once the node's tasks that are not yet running have been told to stop. The
-    successor waits for those too."""
+    """Return the slot (replica) as it will be after the drained node's not-yet-running tasks have been told to stop.
+    The replacement task has to wait for these tasks too."""
     tasks = [
         replace(t, desired_state=TaskState.SHUTDOWN)
         if live(t) and t.node_id == node.id and not running(t)

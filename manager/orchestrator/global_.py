@@ -21,14 +21,15 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def lacking(context: ServiceContext, slots: Container[str]) -> list[Slot]:
-    """Return an empty slot for each node that should run a task and is not among `slots`."""
+    """Return an empty slot for each node that should run a task of the global service but has no slot in `slots`
+    yet."""
     every = ((node, Slot.empty(context.service, node_id=node.id)) for node in context.view.nodes())
     return [slot for node, slot in every if slot.key not in slots and takes_new_tasks(node, context.service)]
 
 
 def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
-    """Reconcile the service's slot on one node. Returns False if the node should have no task or accepts no new
-    ones."""
+    """Reconcile a global service's task on one node. Returns False if the node should have no task, or accepts no new
+    tasks."""
     node = context.view.get(Node, slot.node_id)
     if node is None:
         context.remove(slot)

@@ -50,7 +50,8 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def _superseded(context: ServiceContext, tasks: Sequence[Task]) -> bool:
-    """Return whether an earlier run, which was waiting to retry, has given way to the current one."""
+    """Return whether these tasks belong to an earlier run of the job that was waiting to retry, and has been replaced
+    by the current run."""
     cron = context.service.spec.cron
     return cron is not None and cron.concurrency == "forbid" and only_retrying(tasks)
 
@@ -81,8 +82,9 @@ def _next_iteration(context: ServiceContext) -> None:
 def old_iterations_to_remove(
     context: ServiceContext, iterations: Mapping[int, Sequence[Task]], current: int
 ) -> list[int]:
-    """Return the earlier iterations to remove. For a plain job these are all. For a cron job they are finished runs
-    beyond its history limit, and active runs if its concurrency is `replace`."""
+    """Return the job's earlier runs (iterations) whose tasks should be removed. For an unscheduled job, these are all
+    earlier runs. For a cron job, they are the finished runs beyond its history limit, plus active runs if its
+    concurrency is `replace`."""
     cron = context.service.spec.cron
     former = sorted((i for i in iterations if i != current), reverse=True)
     if cron is None:

@@ -12,7 +12,8 @@ from pyswarm.validation.constraints import takes_new_tasks
 
 
 def due(service: Service) -> bool:
-    """Return whether the current iteration should run. A cron job's iteration 0 does not."""
+    """Return whether the job's current run (iteration) should start. Iteration 0 of a cron job never does: the job
+    waits for its first scheduled time."""
     return service.spec.cron is None or iteration_of(service) > 0
 
 
@@ -21,7 +22,7 @@ def tasks_of_iteration(tasks: Iterable[Task], iteration: int) -> list[Task]:
 
 
 def job_complete(view: View, service: Service) -> bool:
-    """Return whether the current iteration has all its completions."""
+    """Return whether the job's current run has reached the required number of completed tasks."""
     if not due(service):
         return False
     tasks = tasks_of_iteration(view.tasks_of_service(service.id), iteration_of(service))
@@ -39,12 +40,14 @@ def busy(tasks: Iterable[Task]) -> bool:
 
 
 def only_retrying(tasks: Iterable[Task]) -> bool:
-    """Return whether none of the tasks is running or starting: any that is live is held back after a failure."""
+    """Return whether the tasks are only waiting to retry: none is running or starting, and every live task is delayed
+    after a failure."""
     return all(task.backoff and task.desired_state == TaskState.READY for task in tasks if live(task))
 
 
 def room(service: Service, tasks: Iterable[Task], now: float, besides: Collection[str] = ()) -> int | None:
-    """Return how many more slots may start under the job's `max_concurrent`, or None if there is no limit.
+    """Return how many more slots (parallel tasks) may start under the job's `max_concurrent`, or None if there is no
+    limit.
 
     `tasks` are those of the current iteration. The slots with the keys in `besides` are not counted."""
     mode = service.spec.mode

@@ -1,9 +1,10 @@
-"""Has a node check a successor that can be placed only once its predecessor has stopped. Pure.
+"""Runs a preflight check for a replacement task (successor) that can be scheduled only after the old task has stopped.
+Does no I/O.
 
 A successor that needs the old task's host port, reservation or address has no node yet, so it cannot be prepared like
 other tasks. Instead, the update sets `preflight_for` on the old task. That task's node pulls the successor's images,
-checks its bind mounts, and reports the result in the old task's status. The old task is stopped only after a success.
-"""
+checks its bind mounts, and reports the result in the old task's status. The old task is stopped only after a
+success."""
 
 from __future__ import annotations
 
@@ -17,8 +18,8 @@ from pyswarm.status.tasks import in_preflight
 
 
 def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> bool:
-    """Return whether the old task's node is ready for the successor. If it is not, request the preflight, or reject the
-    successor if the preflight has failed."""
+    """Return whether the preflight check for the replacement task has passed on the old task's node. If not, request
+    the check, or reject the replacement task if the check has failed."""
     node = context.view.node(old.node_id)
     if node is None or not node.description.preflight:
         return True
@@ -35,13 +36,14 @@ def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> b
 
 
 def suspend(context: ServiceContext, slot: Slot, successor: Task) -> None:
-    """Stop showing the successor as being prepared, because it cannot take its predecessor's place now."""
+    """Stop showing the replacement task as being prepared, because it cannot replace the old task at the moment."""
     if in_preflight(successor):
         context.put(slot, with_waiting(successor, None))
 
 
 def failed(task: Task) -> bool:
-    """Return whether the task was rejected by its preflight, and so has cost no downtime."""
+    """Return whether the task was rejected by its preflight check. The old task was then never stopped, so there was no
+    downtime."""
     return task.status.reason is not None and task.status.reason.code == Code.PREFLIGHT_FAILED
 
 

@@ -79,7 +79,7 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
 
 
 def _removed_on(view: View, node: Node) -> list[Key]:
-    """Return the keys of the services whose removal no longer needs to wait for this node."""
+    """Return the work keys of the services whose removal was waiting for tasks on this node, and can now continue."""
     services = {task.service_id: view.get(Service, task.service_id) for task in view.tasks_of_node(node.id)}
     return [
         ("service", id) for id, service in services.items() if service is not None and service.pending_delete
@@ -116,7 +116,8 @@ def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, No
 
 
 def _removed_on_exit(service: Service) -> bool:
-    """Return whether this is a `--rm` container, or the job of a `stack run`, whose client may be gone by then."""
+    """Return whether the service is removed automatically when its task exits: a `docker run --rm` container, or the
+    job of a `stack run`, whose client may have disconnected by then."""
     spec = service.spec
     return spec.standalone == "remove" or (ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first)
 
@@ -160,8 +161,9 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
 
 
 def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:
-    """Return whether a job's slot would run again without this record. That happens when its node was marked down,
-    returned with the task completed, and a later task of the same iteration was stopped for that."""
+    """Return whether this task record is the only proof that a job's slot has completed, so that deleting it would run
+    the slot again. That happens when the task's node was marked down and returned with the task completed, and the
+    replacement task was then stopped."""
     return (
         task.job_iteration is not None
         and task.status.state == TaskState.COMPLETE

@@ -78,7 +78,8 @@ class Rebalancer:
 
 
 def gentle(view: View, service: Service) -> bool:
-    """Return whether the service's healthy tasks may be rebalanced."""
+    """Return whether the service's healthy tasks may be moved to other nodes to even out the load (`rebalance:
+    gentle`)."""
     return (
         (service.spec.rebalance or view.settings.rebalance) == "gentle"
         and service.spec.mode.kind == "replicated"
@@ -149,7 +150,8 @@ class _Balance:
         return True
 
     def _best_move(self) -> tuple[Slot, Node] | None:
-        """Return the slot to move and its target node, which the scheduler only has to confirm."""
+        """Return the slot (replica) whose task should move, and the target node. The scheduler then only has to confirm
+        that node."""
         view, service = self.context.view, self.context.service
         tasks = [slot.live[0] for slot in self.slots]
         by_task = {slot.live[0].id: slot for slot in self.slots}

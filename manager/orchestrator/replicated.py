@@ -9,7 +9,8 @@ from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 
 MOST_NEW = 1_000
-"""The most tasks created in one plan. The rest follow in the next round, which keeps transactions bounded."""
+"""The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps
+transactions bounded."""
 
 
 def reconcile(context: ServiceContext) -> None:
@@ -31,7 +32,8 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) -> list[Slot]:
-    """Return empty slots with the lowest free numbers, at most MOST_NEW. If more are needed, request another round."""
+    """Return `count` empty slots (replica numbers) with the lowest free numbers, but at most MOST_NEW. If more are
+    needed, schedule another reconcile pass."""
     slots: list[Slot] = []
     number = 0
     while len(slots) < min(count, MOST_NEW):

@@ -25,7 +25,8 @@ _KEY: Key = ("cluster", "")
 
 
 class RootRotation:
-    """Advances a root rotation. Without one, it has nodes renew certificates that the current root did not sign."""
+    """The reconciler that advances a root CA rotation. When no rotation is in progress, it makes nodes renew any
+    certificate that the current root did not sign."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         was, now = change.of(Cluster)

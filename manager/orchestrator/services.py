@@ -56,8 +56,8 @@ class ServiceOrchestrator:
 
 
 def _whole(view: View, kind: str, key: str) -> str:
-    """Return the id of the service to reconcile as a whole, or "" if the key concerns one slot. A job's slots depend on
-    each other, so a job is always reconciled as a whole."""
+    """Return the id of the service if this work key requires reconciling the whole service, or "" if it concerns only
+    one slot (replica). A job's slots depend on each other, so a job is always reconciled as a whole."""
     if kind == "service":
         return key
     service = view.get(Service, key.partition("/")[0])
@@ -148,7 +148,7 @@ def _moved(before: Task, after: Task) -> bool:
 
 
 def _no_place(before: Task, after: Task) -> bool:
-    """Return whether this change is the scheduler finding no node for the task."""
+    """Return whether this task change records that the scheduler found no node for the task."""
     return fits_nowhere(after) and not fits_nowhere(before)
 
 
@@ -166,7 +166,8 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
 
 
 def _no_longer_waited_for(view: View, node: Node) -> list[Key]:
-    """Return the slots whose successor waits for a task on a lost node, which will never report that it stopped."""
+    """Return the slots (replicas) whose replacement task is waiting for an old task on this lost node. The node will
+    never report that the old task stopped."""
     if not node_lost(view, node.id):
         return []
     return [

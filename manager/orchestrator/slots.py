@@ -1,4 +1,5 @@
-"""Keeps one task alive in each slot of a service: handles exits, successors, handovers and starts.
+"""Keeps one task alive in each slot of a service: notices exited tasks, creates their replacements (successors), and
+decides when the old task stops and the new one starts.
 
 A slot is a replica number of a replicated service or job, or a node of a global one. `settle` reconciles a slot from
 its tasks only. No other state is kept, so a change of leader makes no difference."""
@@ -45,7 +46,8 @@ ROLLED_OUT = ("replacing", "filling")
 
 @dataclass(slots=True)
 class Slot:
-    """One slot's tasks, oldest first. Tasks that are being removed are kept separately in `leaving`."""
+    """The tasks of one slot (one replica of a service, or one node of a global service), oldest first. Tasks that are
+    being removed are kept separately in `leaving`."""
 
     key: str
     number: int
@@ -120,7 +122,7 @@ class ServiceContext:
 
     @property
     def canary(self) -> Canary | None:
-        """The canary settings while the service's update is in that phase."""
+        """The service's canary settings while its update is in the canary phase, otherwise None."""
         return canary.current(self.service)
 
     @cached_property
@@ -149,7 +151,8 @@ class ServiceContext:
         return task
 
     def say(self, slot: Slot, task: Task, desired: TaskState) -> Task:
-        """Raise a task's desired state. A lower state is ignored."""
+        """Advance a task's desired state, for example from READY to RUNNING. A state earlier than the current one is
+        ignored."""
         if task.desired_state >= desired:
             return task
         return self.put(slot, replace(task, desired_state=desired, waiting_for="", waiting_reason=None))
@@ -173,7 +176,8 @@ class ServiceContext:
 
 
 def settle(context: ServiceContext, slot: Slot) -> None:
-    """Advance the slot as far as possible now. A slot without any task is filled by the service's mode."""
+    """Reconcile one slot (replica): handle its exited tasks, create a replacement if needed, and start or stop tasks
+    that are due. A slot without any task is left to the service's mode (replicated, global or job) to fill."""
     end(context, slot)
     if context.service.spec.stopped:
         context.shut_down(slot)
@@ -200,7 +204,8 @@ def end(context: ServiceContext, slot: Slot) -> None:
 
 def _hand_over(context: ServiceContext, slot: Slot) -> None:
     """Stop the surplus tasks of a slot. The newest running up-to-date task stays, as do newer tasks that are starting.
-    Until such a task runs, one running task of an older spec may stay too. In the canary phase, the oldest does."""
+    Until such a task runs, one running task of an older spec may stay too. In the canary phase, the oldest running task
+    stays."""
     tasks = slot.live
     if len(tasks) < 2:
         return
@@ -245,7 +250,8 @@ def completed(slot: Slot) -> bool:
 
 
 def succeed(context: ServiceContext, slot: Slot) -> Task:
-    """Create the successor of the slot's newest task, with the right restart delay and counters."""
+    """Create a replacement for the newest task of the slot (replica), with the right restart delay and restart
+    counters."""
     old = slot.newest
     assert old is not None
     service = context.service
@@ -278,13 +284,14 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
 def create(
     context: ServiceContext, slot: Slot, rollout: Literal["", "replacing", "filling", "moving"] = ""
 ) -> Task:
-    """Add a task to the slot. It is held at READY until `release` lets it start."""
+    """Add a new task to the slot (replica). Its desired state stays READY (prepared but not started) until `release`
+    lets it start."""
     task = _blank(context, slot)
     return context.put(slot, replace(task, rollout=rollout) if rollout else task)
 
 
 def fill(context: ServiceContext, slot: Slot) -> None:
-    """Give an empty slot its first task, which starts as soon as it may."""
+    """Create the first task of an empty slot (replica). It starts as soon as nothing holds it back."""
     create(context, slot)
     release(context, slot)
 
@@ -304,7 +311,8 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
 
 
 def release(context: ServiceContext, slot: Slot) -> None:
-    """Let tasks that are held at READY start, or record what they are waiting for."""
+    """Start the slot's tasks whose desired state is still READY (prepared but not started), or record what they are
+    waiting for."""
     target = TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
@@ -332,12 +340,14 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:
-    """Return whether the slot has a running task and the scheduler has not yet found room for this one next to it."""
+    """Return whether this new task may have to wait for the slot's running task to stop, because the scheduler has not
+    yet found a node with room for both."""
     return task.status.state < TaskState.ASSIGNED and slot.runs
 
 
 def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
-    """Return when the task stops waiting for predecessors that were told to stop; 0 if there are none."""
+    """Return the time until which the task waits for the slot's older tasks to finish stopping, or 0 if none is
+    stopping."""
     latest = 0.0
     for old in (*slot.tasks, *slot.leaving):
         if old.id == task.id or wanted(old) or not holds_resources(old):

@@ -1,10 +1,11 @@
-"""Keeps the tasks of a returning node that are still running and were not replaced elsewhere. Pure.
+"""When a node that was down returns, keeps those of its tasks that are still running and were not replaced elsewhere.
+Does no I/O.
 
 When a node goes down its tasks are evicted, so that successors can start on other nodes. Some tasks have nowhere else
 to go: they are bound to the node by a volume or a constraint, or belong to a global service. Stopping those when the
 node returns would only start them again on the same node, so the eviction is undone. This is the one case in which a
-task's desired state goes back. The agent never sees it, because it happens in the transaction that registers the node.
-"""
+task's desired state goes back. The agent never sees it, because it happens in the transaction that registers the
+node."""
 
 from __future__ import annotations
 
@@ -45,7 +46,8 @@ def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
 
 
 def _successors(view: View, task: Task) -> Iterator[Task]:
-    """Yield the newer tasks of the slot, except those that were evicted from the same node or never got one."""
+    """Yield the tasks that were created to replace this one, except those that were evicted from the same node or were
+    never assigned to a node."""
     for other in view.tasks_of_slot(task):
         if other.id == task.id or other.meta.created_at < task.meta.created_at:
             continue

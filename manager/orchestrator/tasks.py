@@ -1,4 +1,4 @@
-"""Creates tasks, and tests for conditions that hold them up."""
+"""Creates task records, and checks for conditions that block tasks: a paused update, or a lost node."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ def new_task(
     node_id: str = "",
     iteration: int | None = None,
 ) -> Task:
-    """Create a task of the service's current spec, held at READY until `slots.release` lets it start."""
+    """Create a task of the service's current spec. Its desired state stays READY (prepared but not started) until
+    `slots.release` lets it start."""
     return replace(
         blank_task(view, service, slot=slot, node_id=node_id),
         id=view.new_id(),

@@ -68,16 +68,18 @@ from pyswarm.validation.constraints import takes_new_tasks
 
 PROGRESS_DEADLINE = 600.0
 MOST_PUT_OFF = 100
-"""The most slots without room that an update skips in one round. Checking all would slow a large cluster's planner."""
+"""The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.
+Checking all of them would slow down a large cluster."""
 LOOK = 5.0
-"""Seconds between checks for room for an update's remaining slots."""
+"""Seconds between checks for whether a node now has room for an update's remaining tasks."""
 PAUSED_LOOK = 60.0
-"""The same interval once the update is paused for lack of room."""
+"""Seconds between checks for free capacity once the update is paused for lack of it."""
 
 
 def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot] = ()) -> None:
-    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. `resting` slots,
-    which are on paused nodes, get no new tasks, but their tasks in flight still count."""
+    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. The `resting` slots are on
+    paused nodes: they get no new tasks, but tasks that they are already starting still count towards the update's
+    parallelism."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         if not held_up(context.service):
@@ -132,7 +134,8 @@ def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
 
 
 def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> UpdateStatus:
-    """Start an update. A slot that was empty during a rollback and gets a task later still belongs to that rollback."""
+    """Start an update. If the last update was a rollback, a slot (replica) that was empty then and gets its task only
+    now still belongs to that rollback."""
     status = UpdateStatus(state="updating", started_at=context.now, progressed_at=context.now, total=total)
     if last is None or last.state != "rollback_completed":
         return _write_reason(context, status, reason(Code.UPDATING))
@@ -141,7 +144,8 @@ def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> Up
 
 
 def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """Enter the canary phase if the service has one, its old tasks serve its domains, and no new task runs yet."""
+    """Enter the update's canary phase if the service has canary settings, its old tasks serve its domains, and no new
+    task runs yet."""
     service = context.service
     if service.spec.canary is None or service.previous_spec is None or not service.previous_spec.domains:
         return
@@ -153,7 +157,8 @@ def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
 def _canary_slots(
     context: ServiceContext, settings: Canary, slots: Sequence[Slot], todo: Sequence[Slot]
 ) -> list[Slot]:
-    """Return the slots that still need a new task, so that new tasks carry about as much load as old ones."""
+    """Return the slots (replicas) that still need a canary task, so that each canary task carries about as much load as
+    an old task."""
     needed = math.ceil(round(settings.weight * len(slots), 6)) - (len(slots) - len(todo))
     return sorted(todo, key=_most_broken_first)[: max(0, needed)]
 
@@ -161,8 +166,8 @@ def _canary_slots(
 def _can_resume(
     context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot], status: UpdateStatus
 ) -> bool:
-    """Return whether a paused update can resume: a task in flight has become ready to start, or all of them are running
-    and there is room for the next."""
+    """Return whether a paused update can resume: one of its pending new tasks has become ready to start, or all of them
+    are running and a node has room for the next task."""
     for slot in (*slots, *resting):
         task = _in_flight(context, slot, status)
         if task is not None and _ready_to_switch(context, slot, task):
@@ -179,7 +184,7 @@ def _can_resume(
 
 
 def _write_reason(context: ServiceContext, status: UpdateStatus, new: Reason) -> UpdateStatus:
-    """Write the status with a new reason, and keep its stop-first note."""
+    """Store the update status with a new reason. Any note that the update fell back to stop-first order is kept."""
     return _write(context, with_update_reason(status, new, stop_first(status), context.now))
 
 
@@ -231,7 +236,8 @@ def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Tas
 
 
 def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
-    """Return the slot's newest task of the current spec if it is a failure of this update."""
+    """Return the slot's newest task of the current spec if that task counts as a failure of this update, otherwise
+    None."""
     for task in reversed(slot.tasks):
         if context.clean(task):
             return task if _own(task, status) and failed_rollout(context, task) else None
@@ -248,7 +254,7 @@ def _too_many(context: ServiceContext, status: UpdateStatus, failures: int) -> b
 def _stuck(
     context: ServiceContext, slots: Sequence[Slot], flights: Sequence[Task], status: UpdateStatus
 ) -> list[Task]:
-    """Return the tasks in flight that are still not RUNNING when the progress deadline has passed."""
+    """Return the update's new tasks that are still not RUNNING after the progress deadline has passed."""
     seconds = _deadline(context)
     late = [task for task in flights if not running(task)]
     if not seconds or not late:
@@ -347,7 +353,8 @@ def _no_progress(context: ServiceContext, cause: Reason) -> Reason:
 
 
 def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -> Reason | None:
-    """Replace the tasks of the slots whose turn it is. If none could be replaced, return the obstacle."""
+    """Replace the tasks of the next slots (replicas), up to the update's parallelism. If no task could be replaced,
+    return the reason."""
     parallelism = rollout_config(context.service).parallelism
     if not todo:
         return None
@@ -369,8 +376,8 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
 
 
 def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot]:
-    """Yield the slots whose successor would fit nowhere last. Such a start-first task stays in flight, and would block
-    the slots after it."""
+    """Yield the slots, with those whose replacement task fits on no node at the end. In a start-first update, such a
+    task would stay pending and block the slots after it."""
     last: list[Slot] = []
     for slot in slots:
         if len(last) < MOST_PUT_OFF and slot.runs and room.without(slot):
@@ -426,29 +433,32 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
 
 
 def _prepares_early(context: ServiceContext) -> bool:
-    """Return whether a new task can be prepared while the old one runs. It cannot if both need the same writable
-    layer, as the runs of a standalone container do."""
+    """Return whether a new task can be prepared while the old one runs. That is impossible if both use the same
+    writable layer, as happens when a standalone container is restarted."""
     return not context.service.spec.standalone
 
 
 def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether only the slot's old task keeps this one from starting."""
+    """Return whether the new task is ready to start, and only waits for the slot's old task to stop."""
     prepared = task.desired_state == task.status.state == TaskState.READY
     due = task.not_before <= context.now and not context.waiting_for
     return prepared and due and bool(blocked_by(context, slot, task))
 
 
 def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether no node would accept a successor if the task failed, because its own has been paused since."""
+    """Return whether the new task could not be replaced if it failed: its node has been paused since it was scheduled,
+    and no other node would accept a replacement."""
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
     return not accepted and CapacityCheck(context).without(slot) is not None
 
 
 def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """Stop each old task whose stop-first successor is prepared. The successor starts when the old task has exited.
+    """In a stop-first update, stop each old task whose replacement is prepared. The replacement starts when the old
+    task has exited.
 
-    An irreplaceable successor is withdrawn instead, so that the update waits for a node and reports that."""
+    A replacement that could not be scheduled again after a failure (see `_irreplaceable`) is withdrawn instead, so that
+    the update waits for a node and reports that."""
     for slot in slots:
         task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
         if task is None:
@@ -468,19 +478,19 @@ def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequenc
 
 
 def _record_exclusive_volume(context: ServiceContext) -> None:
-    """Record that a start-first update stops first because its tasks cannot share their volume."""
+    """Record in the update's status that it stops old tasks first despite `order: start-first`, because the old and new
+    tasks cannot share their volume."""
     if rollout_config(context.service).order == "start-first" and context.alone:
         volume = "" if context.service.spec.volumes_per_slot else context.alone
         _record_stop_first(context, reason(Code.VOLUME_EXCLUSIVE, volume=volume))
 
 
 def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """Stop an old task whose successor does not fit next to it but would fit in its place, once the successor has
-    passed its preflight.
+    """Stop an old task to free the resources that its replacement needs. This applies when the replacement fits only
+    after the old task has stopped, and has passed its preflight check.
 
-    Successors that the update has given up waiting for get their turn one at a time.
-    Returns whether a task was stopped.
-    """
+    Replacements that the update has stopped waiting for are handled one at a time. Returns whether a task was
+    stopped."""
     room, made = CapacityCheck(context), False
     for slot in slots:
         heir = _unplaced_successor(context, slot)
@@ -509,7 +519,8 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
 
 
 def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
-    """Return the slot's successor if no node has room for it, unless the current spec has already failed here."""
+    """Return the slot's replacement task if no node has room for it. Returns None if a task of the current spec has
+    already failed in this slot."""
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
             ended = (t for t in slot.tasks if context.clean(t) and t.status.state in SELF_ENDED)
@@ -524,7 +535,8 @@ def _is_starting(slot: Slot) -> bool:
 
 
 def _monitored(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
-    """Return whether a new task is still within its monitor period."""
+    """Return whether any new task is still within the update's `monitor` period, in which an exit counts as a
+    failure."""
     period = monitor_period(context.service)
     ends = [
         running_since(task) + period

@@ -1,8 +1,8 @@
 """Finds the home node of volumes that have none yet, in clusters created before volumes had home nodes.
 
-Keys: `("volume", name)`. No data is moved: a volume's home is the node where its writers run, or last ran. If they are
-on several nodes, each with its own copy, that stays so unless a user specifies otherwise. If no such task is left, the
-volume lists that nodes report are used. The scheduler assigns the home of a volume that was never used."""
+Keys: `("volume", name)`. No data is moved: a volume's home is the node where its writers run, or last ran. If the
+writers are on several nodes, each node keeps its own copy unless a user specifies otherwise. If no such task is left,
+the volume lists that nodes report are used. The scheduler assigns the home of a volume that was never used."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pyswarm.status.tasks import age_order, ended_at, live, slot_key
 
 
 class HomeFinder:
-    """Records the home nodes of volumes."""
+    """The reconciler that records the home node (the node that has the data) of volumes that have none yet."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
@@ -49,7 +49,8 @@ def _named(service: Service) -> Iterable[str]:
 
 
 def _found(view: View, homes: Homes, name: str, known: Volume | None) -> Volume | None:
-    """Return the volume's record with the location that its tasks indicate, or None if they indicate none."""
+    """Return the volume's record with its home node inferred from where its tasks run or last ran. Returns None if the
+    tasks do not indicate a node."""
     tasks = _last_users(view, name) or _to_be(view, name)
     mount = next((m for t in tasks for m in t.spec.container.mounts if volume_name(t, m) == name), None)
     if mount is None or roams(known, mount):
@@ -61,7 +62,8 @@ def _found(view: View, homes: Homes, name: str, known: Volume | None) -> Volume 
 
 
 def _last_users(view: View, name: str) -> Sequence[Task]:
-    """Return each slot's live task that writes to the volume, sorted by slot. If there is none, the last writer."""
+    """Return the live tasks that write to the volume, one per slot (replica) and sorted by slot. If there are none,
+    return the last task that wrote to it."""
     present: dict[str, Task] = {}
     for task in sorted((t for s in writers(view, name) for t in view.tasks_of_service(s.id)), key=age_order):
         if _wrote(view, task, name):
@@ -73,7 +75,9 @@ def _last_users(view: View, name: str) -> Sequence[Task]:
 
 
 def _to_be(view: View, name: str) -> Sequence[Task]:
-    """Return a placeholder task of a service that writes to the volume, on a node that reports data under its name."""
+    """Return a placeholder task for a volume that no task has written to: it belongs to a service that writes to the
+    volume, and is on a node that reports having a volume of that name. Returns () if there is no such service or
+    node."""
     holders = sorted(node.id for node in view.nodes() if name in node.description.volumes)
     services = [s for s in writers(view, name) if s.spec.mode.kind.startswith("replicated")]
     if not holders or not services:

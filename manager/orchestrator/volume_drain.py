@@ -18,7 +18,7 @@ _KEY: Key = ("idle-volumes", "")
 
 
 class IdleVolumeDrain:
-    """Starts moves for the idle volumes of drained nodes."""
+    """The reconciler that moves volumes that no running task uses off drained nodes."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -73,7 +73,8 @@ def _future_tasks(view: View, volume: Volume) -> Iterable[Task]:
 
 
 def _target(view: View, volumes: Collection[Volume], tasks: list[Task]) -> str:
-    """Return a node that can run the tasks, preferring one with a replica and then the emptiest; "" if none can."""
+    """Return the node to move the volumes to, or "" if no node can run their tasks. A node that already has a replica
+    of the volumes is preferred, and then the node with the fewest tasks."""
     replicas = {copy.node_id for volume in volumes for copy in volume.copies}
     nodes = sorted(view.nodes(), key=lambda n: (n.id not in replicas, len(view.tasks_of_node(n.id)), n.id))
     return next((node.id for node in nodes if not refusal_of(view, node, tasks)), "")

@@ -40,11 +40,12 @@ from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
 
 AWAY = 60.0
-"""Seconds that either node may be unreachable before a move is aborted. There is no wait if it keeps services down."""
+"""Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
+immediately if waiting would keep services down."""
 
 
 class VolumeMoves:
-    """Advances volume moves from phase to phase."""
+    """The reconciler that advances volume moves between nodes from one phase to the next."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -90,12 +91,13 @@ def _forgive(view: View, node_id: str, plan: Plan) -> None:
 
 
 def begun(volume: Volume, to: str, group: str, now: float) -> Volume:
-    """Return the volume with a new move to the node `to`."""
+    """Return the volume's record with a newly started move to the node `to`."""
     return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
 
 
 def together(view: View, volume: Volume) -> Sequence[Volume]:
-    """Return the volume and all volumes on its home node that share tasks with it, directly or transitively."""
+    """Return the volumes that must move together with this one: itself, and all volumes on its home node that are
+    mounted by the same tasks, directly or transitively."""
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
@@ -122,7 +124,7 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
 
 
 def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
-    """Return why the move is abandoned; None while it continues."""
+    """Return why the move of these volumes must be aborted, or None if it can continue."""
     for volume in volumes:
         assert volume.move is not None, "it moves"
         if volume.move.error:
@@ -144,7 +146,8 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
 
 
 def _target_drained(view: View, volume: Volume) -> bool:
-    """Whether the target was drained while the services still run. A move that is further along is completed."""
+    """Return whether the move's target node was drained while the services still run on the source node. A move that
+    has already stopped the services is completed anyway."""
     if volume.move is None or volume.move.snapshot or not _copying(volume):
         return False
     target = view.get(Node, volume.move.to)
@@ -152,7 +155,8 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
 
 def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether services that could resume on the home node are down because they wait for this node."""
+    """Return whether services are down because the move waits for this node, although they could resume on the volume's
+    home node."""
     move, home = volume.move, view.get(Node, volume.node_id)
     assert move is not None, "it moves"
     stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
@@ -160,7 +164,8 @@ def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
 
 
 def _final(view: View, volume: Volume) -> bool:
-    """Return whether a retry would fail again. It might not for a drained node, whose volumes can pick a new target."""
+    """Return whether retrying the aborted move would be pointless. A retry can help only when the volume is leaving a
+    drained node and its target became unusable, because it can then pick another target."""
     assert volume.move is not None, "it moves"
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
@@ -188,8 +193,8 @@ def _in_use(view: View, volume: Volume) -> bool:
 
 
 def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
-    """Return the volume with the move's target as its home. The previous home becomes a replica, if the volume has
-    replicas and the data came from there."""
+    """Return the volume's record after a completed move, with the target as its new home node. The previous home node
+    keeps a replica, if the volume is replicated and the data came from there."""
     copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
     former = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (
@@ -212,7 +217,8 @@ def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
 
 
 def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """Return the tasks of a drained node that keep running while their volumes are copied, and plan those moves.
+    """Start moving the volumes of a drained node's tasks to other nodes. Returns the tasks that keep running while
+    their volumes are copied.
 
     If no node can take both a task and its volumes, the task is stopped immediately and its replacement waits."""
     staying: set[str] = set()
@@ -237,7 +243,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
 
 
 def at_home(view: View, task: Task) -> Sequence[Volume]:
-    """Return the task's volumes whose home is the task's node."""
+    """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
     found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
     return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
 
@@ -267,7 +273,8 @@ def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Itera
 
 
 def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
-    """Return a message naming a service that could not follow the volumes to a node, and why; "" if all can."""
+    """Return a message that names a service that could not run on the node `to` if these volumes moved there, and says
+    why. Returns "" if all their services could."""
     return refusal_of(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
 
 
@@ -276,7 +283,8 @@ def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
 
 
 def _successor(view: View, task: Task) -> Task:
-    """Return the task that would start on the other node. It has the service's current spec, which may need more."""
+    """Return the task that would replace this one on the move's target node. It has the service's current spec, which
+    may need more resources than the old task."""
     service = view.get(Service, task.service_id)
     if service is None or task.spec_version == service.spec_version:
         return task
@@ -293,7 +301,7 @@ def refusal_of(view: View, node: Node, tasks: Sequence[Task]) -> str:
         staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
         request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
         if refusal := reason_against(request, node, usage):
-            return f"service {task.service_name} could not run there ({refusal})"
+            return f"service {task.service_name} could not run on that node ({refusal})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)
     return ""

@@ -13,14 +13,17 @@ from pyswarm.objects import Node, NodeState, Volume
 
 
 class RejoinedNodes:
-    """Replaces a machine's previous node id in the records of its volumes."""
+    """The reconciler that reassigns volumes from a machine's previous node id to its new id, after the machine has
+    joined again."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.of(Node)
         if after is not None and after.description.inherited_volumes:
             return (("rejoined", after.id),)
         if before is not None and (after is None or after.status.state == NodeState.DOWN):
-            return self.everything(view)  # it may be a previous identity that was still counted as up
+            return self.everything(
+                view
+            )  # this node may be a machine's previous identity, which still counted as up
         old, new = change.of(Volume)
         move_ended = old is not None and new is not None and old.move is not None and new.move is None
         return self.everything(view) if move_ended else ()

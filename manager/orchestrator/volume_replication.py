@@ -26,35 +26,37 @@ from pyswarm.status.tasks import holds_resources
 from pyswarm.validation.volume_groups import failover_obstacle, group_of, unfenced
 
 RETRY_COPY = 60.0
-"""Maximum seconds before a failed copy is retried."""
+"""The longest wait, in seconds, before a failed volume replication is retried."""
 BEGINNING = 3.0
 """Seconds between checks of whether a service that uses the volume has started."""
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
 PROVISIONAL = 48 * 3600.0
-"""Seconds that a user has to restore a new volume before its scheduled backups become the `latest`."""
+"""Seconds for which the scheduled backups of a newly created volume do not count as `latest`. This gives the user time
+to restore an earlier backup of the same name into it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Due:
-    """Volumes of one consistency group whose replicas on a node are to be made or refreshed."""
+    """A pending replication: the volumes of one consistency group whose replicas on one node must be created or
+    refreshed."""
 
     volumes: Sequence[Volume]
     node_id: str
 
     @property
     def last(self) -> float:
-        """The snapshot time of the oldest of these replicas; 0 if one is missing."""
+        """Return the snapshot time of the oldest of these volumes' replicas, or 0 if a replica is missing."""
         return min(_age(volume, self.node_id) for volume in self.volumes)
 
 
 @dataclass(slots=True)
 class Agenda:
-    """The result of checking all volumes once."""
+    """The result of checking all replicated volumes: the replications that are due, and when to check again."""
 
     copies: list[Due] = field(default_factory=list[Due])
     misreported: list[Volume] = field(default_factory=list[Volume])
-    """Corrected records of the volumes whose recorded reason differs from `too_few`."""
+    """Corrected records for the volumes whose stored replication problem is out of date (see `too_few`)."""
     next_look: float = math.inf
 
     def look_at(self, when: float) -> None:
@@ -62,7 +64,8 @@ class Agenda:
 
 
 class VolumeFailover:
-    """Fails volumes over to their replicas, so that their services can resume."""
+    """The reconciler that fails volumes over to their replicas when their home node is lost, so that their services can
+    resume."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -107,8 +110,9 @@ class VolumeFailover:
 
 
 def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
-    """Return whether every writer of the group has been stopped once this volume's `failover` time is over. A service
-    is stopped by the shortest time among its own volumes."""
+    """Return whether it is safe to fail the consistency group over after this volume's `failover` time: by then, the
+    unreachable home node must have stopped every service that writes to the group. The node stops a service after the
+    shortest `failover` time among that service's volumes."""
     limit = volume.spec.failover or 0.0
     in_time = [
         each
@@ -120,8 +124,8 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
 
 
 def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
-    """Return the volumes with the node that has the newest replicas as their home. Returns none if no schedulable node
-    has replicas of all of them."""
+    """Return the volumes' records after a failover: their new home is the node that has the newest replicas. Returns no
+    records if no schedulable node has replicas of all the volumes."""
     nodes = [
         node
         for node in view.nodes()
@@ -143,8 +147,8 @@ def _age(volume: Volume, node_id: str) -> float:
 
 
 def started_from_copy(volume: Volume, node_id: str) -> Volume:
-    """Return the volume failed over to its replica on a node. The other replicas have diverged from it, so their next
-    pass is a full one."""
+    """Return the volume's record after a failover to its replica on this node. The other replicas have diverged from
+    that one, so their next refresh copies everything."""
     return replace(
         volume,
         node_id=node_id,
@@ -166,7 +170,8 @@ def _services_with(view: View, name: str) -> Iterable[ServiceSpec]:
 
 
 def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:
-    """Yield the `wanted` members of each consistency group that has any."""
+    """Yield each consistency group (volumes that are copied together), reduced to the volumes that pass `wanted`.
+    Groups without such a volume are skipped."""
     seen: set[str] = set()
     for volume in view.volumes():
         if volume.id not in seen and wanted(volume):
@@ -176,7 +181,8 @@ def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Vo
 
 
 def due(view: View, now: float) -> Agenda:
-    """Return the replicas to make now, and the records to correct. A group follows its shortest `every`."""
+    """Return the volume replications that are due now, and the volume records whose status needs correcting. A
+    consistency group is replicated at the shortest `every` interval of its volumes."""
     agenda = Agenda()
     for group in groups(view, lambda volume: volume.spec.copies > 1):
         if any(volume.move is not None for volume in group):
@@ -249,8 +255,9 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
 
 
 def next_backup(volume: Volume, now: float, *, asked: bool = False) -> VolumeBackups:
-    """Return the volume's backup status for an attempt that starts now. A backup that a user `asked` for is never
-    provisional, nor is one of a volume that was already backed up before series existed."""
+    """Return the volume's backup status for an attempt that starts now. A new volume's scheduled backups are
+    provisional at first (see `PROVISIONAL`). A backup that a user `asked` for never is, nor are the backups of a volume
+    that was already backed up before 0.3.0."""
     done = volume.backups
     if not done.series:
         done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
@@ -258,7 +265,8 @@ def next_backup(volume: Volume, now: float, *, asked: bool = False) -> VolumeBac
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
-    """Return the volume with a new backup series, because it no longer has the data of its previous backups."""
+    """Return the volume's record with a new backup series (the id that ties backups to one lineage of data), because
+    the volume no longer has the data of its previous backups."""
     if volume.spec.backup is None:
         return volume
     return replace(
@@ -267,8 +275,9 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
 
 
 def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
-    """Return the nodes that are to hold a group's replicas, those that already hold the most first. A volume with fewer
-    `copies` uses the first ones. None if the group has no home."""
+    """Return the nodes that should hold a consistency group's replicas, starting with those that already hold the most.
+    A volume with fewer `copies` than the others uses only the first nodes. Returns no nodes if the group has no home
+    node."""
     home = view.get(Node, group[0].node_id)
     if home is None:
         return None
@@ -287,7 +296,7 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
 
 
 def too_few(view: View, volume: Volume) -> Reason | None:
-    """Return why a volume has fewer or older copies than it should; None if it has all of them."""
+    """Return why a volume has fewer or older replicas than it should, or None if its replicas are in order."""
     if volume.spec.copies <= 1:
         return None
     group = [each for each in consistency_group(view, volume) if each.spec.copies > 1]
@@ -308,7 +317,8 @@ def _failure(view: View, volume: Volume, nodes: Sequence[str] | None) -> Reason 
 
 
 def _is_structural(volume: Volume) -> bool:
-    """Return whether the recorded reason is one that a successful copy does not resolve."""
+    """Return whether the volume's recorded replication problem persists even after a successful copy: too few nodes for
+    its replicas, or a blocked failover."""
     failure = copy_failure(volume)
     return failure is not None and failure.code in (Code.COPIES_MISSING, Code.FAILOVER_BLOCKED)
 
@@ -338,7 +348,8 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:
-    """Return whether the secret is the volume's `backup_secret`, or would be if no other one took precedence."""
+    """Return whether the secret matches the name in the volume's backup settings, even if another secret takes
+    precedence (see `backup_secret`)."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
     return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

@@ -11,15 +11,16 @@ from pathlib import Path
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
 
 _LEAST_SPACE = 64 * 1024
-"""The free disk space, in bytes, below which etcd can hardly work."""
+"""The free disk space, in bytes, below which the disk counts as full for etcd."""
 
 
 class MemberRemoved(Fatal):
-    """The cluster has permanently removed this member, so its data directory is useless."""
+    """Raised when the cluster has permanently removed this etcd member, so that its data directory can no longer be
+    used."""
 
 
 class PeersSilent(Unavailable):
-    """A joining member could not reach the others in time, and is restarted."""
+    """Raised when a joining etcd member could not reach the other members in time. It is then restarted."""
 
 
 _CORRUPT = re.compile(
@@ -35,10 +36,13 @@ _TROUBLE = re.compile(r'"level":"(fatal|panic)"|^panic: |^fatal error: |^unexpec
 
 
 _REASONS = (
-    (r"listen tcp [^ ]+: bind: address already in use", "another program uses the port"),
-    (r"bind: cannot assign requested address", "the machine does not have the address"),
+    (r"listen tcp [^ ]+: bind: address already in use", "another program uses the port that etcd needs"),
+    (
+        r"bind: cannot assign requested address",
+        "this machine does not have the IP address that etcd should listen on",
+    ),
     (r"no space left on device", "the disk is full: free some space"),
-    (r"permission denied", "its files cannot be opened"),
+    (r"permission denied", "etcd's files cannot be opened: check their permissions"),
     (r"input/output error", "the disk reports errors: check the kernel log (dmesg)"),
     (r"read-only file system", "the file system is read-only"),
     (r"too many open files", "too many files are open: raise the limit (ulimit -n)"),
@@ -50,9 +54,9 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     """Return the error that the end of etcd's log indicates. It is Fatal if a restart cannot help."""
     if "permanently removed" in text or "member has been removed" in text or "was removed from" in text:
         return MemberRemoved(
-            f"the other managers have removed this manager from Raft, so its data in {directory} can no "
-            "longer be used: it rejoins if its node is still a manager; if the node was removed from the "
-            "cluster, run `pyswarm leave --force`"
+            f"the other managers have removed this manager from Raft, so its etcd data in {directory} can no "
+            "longer be used: the manager rejoins if its node is still a manager; if the node was removed "
+            "from the cluster, run `pyswarm leave --force`"
         )
     if "could not retrieve cluster information" in text:
         return PeersSilent("etcd cannot join: the other managers do not answer on their etcd peer port")
@@ -89,9 +93,9 @@ def disk_error(directory: Path) -> str:
 def damaged(directory: Path, why: str) -> Fatal:
     """Return the error for corrupt data, which a restart cannot fix."""
     return Fatal(
-        f"etcd's data in {directory} is damaged ({why}). With other managers up: `pyswarm leave --force` "
-        "here and join again. Otherwise copy the directory to a safe place, run `pyswarm leave --force` and start "
-        "from a backup with `pyswarm restore FILE`"
+        f"etcd's data in {directory} is damaged ({why}). If other managers are up, run `pyswarm leave "
+        "--force` on this node and join again. Otherwise copy the directory to a safe place, run `pyswarm "
+        "leave --force` and start from a backup with `pyswarm restore FILE`"
     )
 
 

@@ -1,8 +1,8 @@
 """Runs the manager's etcd as a child process: checks, starts, supervises and stops it.
 
-There are never two on one data directory, and none is left behind, whatever is killed. The kernel sends etcd SIGKILL
-when the thread that started it exits (`setpriv --pdeathsig`), which loses nothing because etcd syncs before it
-responds. It also inherits a file lock that the next start waits for. Start it from the main thread."""
+Two etcd processes never share a data directory, and none is left behind, whichever process is killed. The kernel sends
+etcd SIGKILL when the thread that started it exits (`setpriv --pdeathsig`), which loses nothing because etcd syncs
+before it responds. etcd also inherits a file lock that the next start waits for. Start etcd from the main thread."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ async def find_etcd() -> tuple[str, Version]:
     """Return the path and version of the installed etcd. Raises MissingProgram or Fatal."""
     path = shutil.which("etcd")
     if path is None:
-        raise MissingProgram("etcd", "etcd-server", "the managers keep the cluster's state in it")
+        raise MissingProgram("etcd", "etcd-server", "the managers store the cluster's state in etcd")
     if shutil.which("setpriv") is None:
-        raise MissingProgram("setpriv", "util-linux", "it makes etcd exit with the manager")
+        raise MissingProgram("setpriv", "util-linux", "setpriv makes etcd exit together with the manager")
     process = await asyncio.create_subprocess_exec(
         path, "--version", stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
@@ -74,11 +74,11 @@ class EtcdProcess:
         self.config = config
         self.restarts = 0
         self.trouble = ""
-        """Why it last exited, if that was recent."""
+        """Why etcd last exited, if that was recent."""
         self.tls = tls
-        """The certificate that it presents, and the roots that it will trust after its next start."""
+        """The certificate that etcd presents, and the root CAs that it will trust after its next start."""
         self.trusted = tls.ca
-        """The root CAs (PEM) that it loaded when it started."""
+        """The root CAs (PEM) that etcd loaded when it started."""
         self._program: tuple[str, Version] | None = None
         self._process: asyncio.subprocess.Process | None = None
         self._spawning = asyncio.Lock()
@@ -118,8 +118,8 @@ class EtcdProcess:
                     return
                 await asyncio.sleep(0.05)
         raise Unavailable(
-            "the managers have no quorum: more than half of them must be up; start the others, or if they "
-            "are permanently lost run `pyswarm init --force-new-cluster` on this one"
+            "the managers have no quorum: more than half of them must be up; start the other managers, or "
+            "if they are permanently lost run `pyswarm init --force-new-cluster` on this manager"
         )
 
     async def supervise(self) -> None:
@@ -134,7 +134,7 @@ class EtcdProcess:
             reason = diagnose(self._new_log(), self.config.directory)
             if isinstance(reason, Fatal):
                 raise reason
-            log.warning("%s; starting it again", reason)
+            log.warning("%s; restarting etcd", reason)
             self.trouble = str(reason)
             delay = _BACKOFF_FIRST if loop.time() - self._started_at > _STEADY else delay
             await asyncio.sleep(delay)
@@ -230,7 +230,7 @@ class EtcdProcess:
                     raise Fatal(
                         f"{self.config.directory} is in use by another manager"
                         + (f" (pid {holder[1]}, etcd {holder[0]})" if holder else "")
-                        + ": stop that one first"
+                        + ": stop that manager first"
                     )
                 await asyncio.sleep(0.02)
         except BaseException:
@@ -245,7 +245,7 @@ class EtcdProcess:
         if not (self.config.directory / "begun").exists():
             return
         if not any(wal.glob("*.wal")):
-            raise damaged(self.config.directory, f"no log in {wal}")
+            raise damaged(self.config.directory, f"no write-ahead log in {wal}")
         assert self._program is not None
         former = self._former
         check_data(former.read_text() if former.exists() else "", self._program[1])
@@ -307,13 +307,14 @@ class EtcdProcess:
         raise Unavailable(f"etcd did not answer within {deadline.elapsed:.0f} s; {self._log_hint()}")
 
     def _deadline(self, seconds: float) -> IdleDeadline:
-        """Return a time limit that does not run while etcd is working, for example replaying a long log."""
+        """Return a deadline whose clock pauses while etcd is busy, for example replaying a long log."""
         return IdleDeadline(seconds, lambda: any_busy([self.pid] if self.pid else []))
 
     def _log_hint(self) -> str:
-        """Quote etcd's last line, because a failed `init` deletes the log file."""
+        """Return a hint for error messages with the path and last line of etcd's log. The line is quoted because a
+        failed `init` deletes the log file."""
         last = self._new_log().strip().rpartition("\n")[2]
-        return f"its log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
+        return f"etcd's log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
 
     def _note_begun(self, member_id: str) -> None:
         """Record that the data directory is initialized, and its member id."""

@@ -28,12 +28,12 @@ from pyswarm.transport.rpc import TLS
 log = logging.getLogger(__name__)
 
 Ask = Callable[[str, object], Awaitable[Any]]
-"""Calls a method of the API (`Raft.Join`) on any other manager; `Any` is that method's response."""
+"""A function that calls an API method (such as `Raft.Join`) on any other manager. `Any` is that method's response."""
 
 _RETRY = 0.3
 _JOIN_TIME = 180.0
 ALONE = 5
-"""How many times less often a lone manager checks whether there are others."""
+"""A cluster's only manager checks for other managers this many times less often than usual."""
 
 
 # ------------------------------------------------------------------------------------ a manager that joins
@@ -48,11 +48,12 @@ async def join(
     progress: Callable[[str], None] = log.info,
     timeout: float = _JOIN_TIME,
 ) -> EtcdProcess:
-    """Make this manager a voter, starting from scratch or resuming an interrupted attempt. `keep` receives the response
-    with the keys before etcd starts, unless etcd has run before. `addresses` are the join and API addresses.
+    """Join the Raft group as a voting member, starting from scratch or resuming an interrupted attempt. Before etcd
+    first starts, `keep` is called with the leader's response, which has the store's encryption keys. `addresses` are
+    this manager's join and API addresses.
 
-    Returns the running etcd, which the caller supervises and stops. Raises the others' Conflict or PermissionDenied,
-    Unavailable after `timeout`, or MemberRemoved if the membership was lost."""
+    Returns the running etcd, which the caller supervises and stops. Raises Conflict or PermissionDenied if the other
+    managers refuse, Unavailable after `timeout`, or MemberRemoved if the membership was lost."""
     if not begun(config):
         join_addr, api_addr = addresses
         _, version = await find_etcd()
@@ -96,7 +97,7 @@ def removed(config: EtcdConfig) -> None:
 
 
 def held(config: EtcdConfig) -> str:
-    """Return the member id that the data on disk belongs to, or "" if there is no valid data."""
+    """Return the id of the etcd member that the data on disk belongs to, or "" if there is no valid data."""
     if (config.directory / "removed").exists():
         return ""
     with contextlib.suppress(FileNotFoundError):
@@ -105,8 +106,8 @@ def held(config: EtcdConfig) -> str:
 
 
 def _make_room(config: EtcdConfig, member_id: str) -> None:
-    """Ensure an empty data directory unless the data belongs to this member. A previous member's data is moved to
-    `former`, and kept until the node leaves or is demoted."""
+    """Ensure that etcd's data directory is empty, unless its data belongs to this member id. A previous member's data
+    is moved to the directory `former`, and kept until the node leaves or is demoted."""
     if held(config) == member_id:
         return
     directory = config.directory
@@ -130,7 +131,8 @@ async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIME)
                 await asyncio.sleep(_RETRY / 3)
     except TimeoutError:
         raise Unavailable(
-            f"this manager has not become a voter within {timeout:.0f} s: start the others, or try again later"
+            f"this manager has not become a voter in the Raft group within {timeout:.0f} s: check that the "
+            "other managers are running, or try again later"
         ) from None
 
 
@@ -141,9 +143,9 @@ async def watch_place(
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
-    """Return once the other managers report that this manager's member was removed; otherwise run forever. They are
-    asked whenever its etcd has no leader, because the group no longer talks to a removed member. `others` returns
-    whether there are any other managers."""
+    """Wait until the other managers report that this manager was removed from the Raft group; otherwise run forever.
+    They are asked whenever the local etcd has no leader, because the group no longer talks to a removed member.
+    `others` returns whether there are any other managers."""
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():
@@ -164,7 +166,8 @@ async def watch_place(
 async def _retry_while_unavailable(
     call: Callable[[], Awaitable[Any]], progress: Callable[[str], None], timeout: float
 ) -> Any:
-    """Retry a call while the others are unavailable, reporting each distinct reason once."""
+    """Retry a call while the other managers are unavailable, and report each distinct reason once through
+    `progress`."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout
     logged: set[str] = set()

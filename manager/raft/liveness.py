@@ -3,9 +3,9 @@ too busy to send heartbeats.
 
 A dead leader's lease lasts for seconds, longer in a large cluster, and a new etcd leader restarts its full time. The
 next candidate therefore probes the leader's port. The kernel accepts connections for a busy or stopped process, so such
-a leader stays until its lease expires. A refused connection means that the process is gone, and two timeouts that the
-machine is. Correctness does not depend on this: writes are fenced and reads confirmed, so a mistake only costs a leader
-change. An address that has never responded is ignored, because a firewall may block it."""
+a leader stays until its lease expires. A refused connection means that the process is gone, and two timeouts mean that
+the machine is gone. Correctness does not depend on this: writes are fenced and reads confirmed, so a mistake only costs
+a leader change. An address that has never responded is ignored, because a firewall may block it."""
 
 from __future__ import annotations
 
@@ -57,8 +57,9 @@ def probe(address: str) -> Sign:
 
 
 async def answering(hosts: Collection[str]) -> set[str]:
-    """Return the machines (IP addresses) that respond, even with a refused connection. It always takes PATIENCE and
-    then reads the sockets' state, so a stall of the caller is not mistaken for a timeout."""
+    """Return those of the IP addresses whose machines respond to a TCP probe, even by refusing the connection. The call
+    always takes the full timeout and then reads the sockets' state, so that a stall of the caller is not mistaken for a
+    timeout."""
     answered: set[str] = set()
     with ExitStack() as stack:
         probes: dict[str, socket.socket] = {}

@@ -30,7 +30,7 @@ def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
 
 
 def keep(directory: Path, settings: RaftSettings) -> None:
-    """Save the settings for the next start of the etcd in this directory."""
+    """Save the Raft log settings for the next start of the etcd in this directory."""
     if settings != kept(directory):
         values = {each.name: getattr(settings, each.name) for each in own_fields(RaftSettings)}
         write_private(directory / _FILE, json.dumps(values).encode())

@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 _DEFRAGMENT_TIME = 300.0
 ADDRESS_RETRY = 1.0
 ROOM_CHECK = 10.0
-"""Seconds between checks of whether the store has reached its quota."""
+"""Seconds between checks of whether etcd's database has reached its disk quota."""
 _WAITS = (
     ("unhealthy cluster", "waiting until all managers have been connected for 5 seconds"),
     ("not enough started members", "waiting until the manager that joined last has started"),
@@ -53,10 +53,10 @@ class MemberState:
     id: str
     """Hexadecimal, as in `ManagerStatus.raft_id`."""
     name: str
-    """The node's id; "" until it has started for the first time."""
+    """The id of the member's node, or "" until the member has started for the first time."""
     peer_url: str
     endpoint: str
-    """host:port of its client API; "" until it has started."""
+    """The host:port of the member's client API, or "" until the member has started."""
     learner: bool
     reachable: bool = False
     leader: bool = False
@@ -65,7 +65,8 @@ class MemberState:
 
 @dataclass(frozen=True, slots=True)
 class JoinPlan:
-    """The `initial_cluster` for a joining manager's EtcdConfig, and its member id for the promotion."""
+    """What a joining manager needs to start etcd: the `initial_cluster` for its EtcdConfig, and its member id for the
+    later promotion to voter."""
 
     member_id: str
     initial_cluster: Mapping[str, str]
@@ -108,8 +109,9 @@ class Membership:
         )
 
     async def follow(self, own: str, period: float = 5.0) -> None:
-        """Run forever, keeping the client's endpoints equal to the voters, with `own` first. With a single member it
-        does not poll, because others can then only join through this object."""
+        """Keep the etcd client's endpoints in sync with the voting members, with this manager's member (`own`) first.
+        Runs forever. With a single member it does not poll, because other members can then only join through this
+        object."""
         while True:
             self._changed.clear()
             pause: float | None = period
@@ -129,7 +131,7 @@ class Membership:
         for found in await self.members():
             if member in (found.id, found.name):
                 return found
-        raise NotFound(f"{member} is not one of the managers")
+        raise NotFound(f"{member} is not one of the managers in the Raft group")
 
     # --------------------------------------------------------------------------------------- changing
 
@@ -160,7 +162,7 @@ class Membership:
             if not known.learner or known.peer_url != peer_url or known.name not in ("", name):
                 raise Conflict(
                     f"a manager {known.name or known.id} at {known.peer_url} belongs to the cluster already: "
-                    f"remove it first with `pyswarm node demote {known.name or known.id}`"
+                    f"remove that manager first with `pyswarm node demote {known.name or known.id}`"
                 )
             return plan(known.id, name, members)
 
@@ -181,7 +183,10 @@ class Membership:
             states = await self.status()
             voters = [s for s in states if not s.learner and s.id != found.id]
             if not found.learner and not voters:
-                raise Conflict("the last manager cannot be removed: use `pyswarm leave --force` on it")
+                raise Conflict(
+                    "the last manager cannot be removed: use `pyswarm leave --force` on it, which deletes "
+                    "the cluster"
+                )
             await self._hand_over(found, states)
             await self._client.call(MEMBER_REMOVE, pb.MemberRemoveRequest(ID=int(found.id, 16)))
 
@@ -236,7 +241,7 @@ class Membership:
         return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 
     async def make_room(self) -> None:
-        """Compact the history, defragment, and allow writes again."""
+        """Free space in etcd's database by compacting its history and defragmenting it, and then allow writes again."""
         answer = await self._client.call(RANGE, pb.RangeRequest(key=b"/", count_only=True), repeatable=True)
         request = pb.CompactionRequest(revision=answer.header.revision, physical=True)
         with contextlib.suppress(PyswarmError):  # another manager has just done it
@@ -271,7 +276,8 @@ def _addresses(members: Iterable[MemberState], first: str) -> list[str]:
 
 
 def plan(member_id: str, name: str, members: Iterable[MemberState]) -> JoinPlan:
-    """Return a new member's join plan. The member has no name yet, so `name` is filled in as etcd requires."""
+    """Return the settings with which a newly added etcd member must start. The member has no name in `members` yet, so
+    `name` is filled in as etcd requires."""
     urls = {name if m.id == member_id else m.name or m.id: m.peer_url for m in members}
     return JoinPlan(member_id, urls)
 

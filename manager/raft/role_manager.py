@@ -38,10 +38,11 @@ _PATIENCE = 4.0
 """Seconds that a join request waits for the group to be ready. The caller then retries."""
 TEND_PERIOD = 2.0
 LONE_PERIOD = 60.0
-"""Seconds between checks while the group has a single manager. It must be healthy to be the leader, and all joins go
-through it."""
+"""Seconds between membership checks while the cluster has a single manager. They can be rare, because that manager is
+healthy if it is the leader, and all joins go through it."""
 LEARNER_TIME = 30.0
-"""Seconds that a new learner has to start before it is removed so that others can join."""
+"""Seconds that a new non-voting member (learner) has to start. After that it is removed, so that other managers can
+join."""
 _RETRY = 0.3
 
 
@@ -50,7 +51,8 @@ async def _unheeded(alone: bool) -> None:
 
 
 class Resign(Exception):
-    """The leader itself must be removed from the group, so it hands that job to another manager."""
+    """Raised when the leader itself must be removed from the Raft group. It resigns, so that the next leader can remove
+    it."""
 
 
 class RoleManager:
@@ -70,8 +72,9 @@ class RoleManager:
         period: float = TEND_PERIOD,
     ) -> None:
         """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
-        store's encryption keys. `own` is the leader's node id: if that must be removed, `run` raises Resign; with "" it
-        removes itself. `alone` is called when this becomes the only manager, and before another one is added."""
+        store's encryption keys. `own` is the leader's node id. If the leader itself must be removed, `run` raises
+        Resign; if `own` is "", the leader removes itself instead. `alone` is called when this becomes the only manager,
+        and before another one is added."""
         self._membership = membership
         self._nodes = nodes
         self._write = write
@@ -80,17 +83,17 @@ class RoleManager:
         self._own = own
         self._alone = alone
         self._reported_alone: bool | None = False
-        """The last value passed to `alone`, or None if that call may have failed."""
+        """The last value passed to the `alone` callback, or None if that call may have failed."""
         self._period = period
         self._joiners: dict[str, Joiner] = {}
         """The managers that are waiting to join, by node id."""
         self._learners: dict[str, float] = {}
-        """When each learner was first seen (monotonic)."""
+        """The monotonic time at which each non-voting member (learner) was first seen."""
         self._why = ""
         """Why the next change of Raft membership has to wait."""
         self._wakeup = asyncio.Event()
         self._looked = asyncio.Event()
-        """Set, and then replaced, after each check of the group."""
+        """An event that is set, and then replaced, after each check of the Raft membership."""
 
     # ---------------------------------------------------------------------------------------- the service
 
@@ -130,7 +133,9 @@ class RoleManager:
     async def _place(self, joiner: Joiner) -> JoinRaftResponse | None:
         records = await self._nodes()
         if not any(node.id == joiner.node_id and node.spec.role == "manager" for node in records):
-            raise PermissionDenied(f"node {joiner.node_id} does not have the manager role")
+            raise PermissionDenied(
+                f"node {joiner.node_id} does not have the manager role, so it cannot join the Raft group"
+            )
         members = await self._membership.members()
         refuse_taken(joiner, members, records)
         found = place(joiner, members)
@@ -148,7 +153,7 @@ class RoleManager:
     # ------------------------------------------------------------------------------------------- the loop
 
     def noticed(self) -> None:
-        """Check the group immediately, because a node's role may have changed."""
+        """Trigger an immediate check of the Raft membership, because a node's role may have changed."""
         self._wakeup.set()
 
     async def run(self) -> None:
@@ -165,7 +170,8 @@ class RoleManager:
             await within(pause, self._wakeup.wait())
 
     async def _tend(self, records: Sequence[Node]) -> float:
-        """Check the group and make at most one change. Returns the seconds until the next check."""
+        """Check the Raft membership against the node records, and make at most one change. Returns the seconds until
+        the next check."""
         members = await self._membership.status()
         step = self._step(records, members)
         done = False
@@ -197,7 +203,8 @@ class RoleManager:
         return next_step(records, members, self._joiners.values(), late)
 
     async def _take(self, step: Step, members: Sequence[MemberState]) -> bool:
-        """Make one change. Returns False if the group is not ready for it. Raises Resign."""
+        """Make one change to the Raft membership. Returns False if the group is not ready for it. Raises Resign if the
+        leader itself must be removed."""
         try:
             match step:
                 case Add(joiner):
@@ -206,7 +213,7 @@ class RoleManager:
                     log.info("node %s is joining the managers", joiner.node_id)
                 case Promote(member):
                     await self._membership.promote(member.id)
-                    log.info("manager %s is now a voter", member.name)
+                    log.info("manager %s is now a voting member of the Raft group", member.name)
                 case Remove(member, why):
                     if self._own and member.name == self._own:
                         raise Resign

@@ -21,15 +21,15 @@ class Joiner:
     node_id: str
     peer_url: str
     member_id: str = ""
-    """The member whose data it has, or ""."""
+    """The id of the etcd member whose data the manager has on disk, or ""."""
     addr: str = ""
     api: str = ""
-    """Its addresses, as in `ManagerStatus`."""
+    """The manager's addresses, as in `ManagerStatus`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Add:
-    """Add a manager as a learner."""
+    """A membership change that adds a manager to the Raft group as a non-voting member (learner)."""
 
     joiner: Joiner
 
@@ -53,7 +53,8 @@ Step = Add | Promote | Remove
 
 
 def place(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
-    """Return the member that a manager can start as: the one whose data it has, or an unstarted one at its address."""
+    """Return the existing etcd member that a joining manager can start as: the member whose data it has on disk, or a
+    member at its address that has never started. Returns None if there is neither."""
     for member in members:
         if member.id == joiner.member_id or (not member.name and member.peer_url == joiner.peer_url):
             return member
@@ -66,8 +67,8 @@ def refuse_taken(joiner: Joiner, members: Iterable[MemberState], nodes: Iterable
     for member in members:
         if member.peer_url == joiner.peer_url and member.name != joiner.node_id and member.name in managers:
             raise Conflict(
-                f"manager {member.name} at {member.peer_url} belongs to the cluster already: remove it first with "
-                f"`pyswarm node demote {member.name}`"
+                f"manager {member.name} at {member.peer_url} belongs to the cluster already: remove that "
+                f"manager first with `pyswarm node demote {member.name}`"
             )
 
 
@@ -86,8 +87,9 @@ def next_step(
     joiners: Iterable[Joiner] = (),
     late: Collection[str] = (),
 ) -> Step | None:
-    """Return the next change, or None if none is needed or keeps a healthy quorum. `late` are the ids of learners whose
-    time to catch up is over. Nothing is changed while no manager node is known."""
+    """Return the next change to the Raft membership. Returns None if no change is needed, or if none would keep a
+    healthy quorum. `late` are the ids of non-voting members (learners) whose time to catch up is over. Nothing is
+    changed while no manager node is known."""
     managers = _managers(nodes)
     if not managers:
         return None
@@ -108,14 +110,15 @@ def _managers(nodes: Iterable[Node]) -> set[str]:
 def _learner_to_remove(
     members: Sequence[MemberState], managers: set[str], late: Collection[str]
 ) -> Remove | None:
-    """Find a learner to remove. If its manager starts later, it gets a new member."""
+    """Find a non-voting member (learner) to remove: its node is not a manager, or it did not start in time. If its
+    manager starts later, it joins as a new member."""
     for member in members:
         if not member.learner:
             continue
         if member.name and member.name not in managers:
-            return Remove(member, "its node is not a manager")
+            return Remove(member, "the member's node is not a manager")
         if member.id in late and not member.reachable:
-            return Remove(member, "it did not start after being added")
+            return Remove(member, "the member did not start after being added")
     return None
 
 
@@ -124,7 +127,7 @@ def _voter_to_remove(members: Sequence[MemberState], managers: set[str]) -> Remo
     going = [m for m in members if not m.learner and m.name and m.name not in managers]
     for member in sorted(going, key=lambda m: m.reachable):
         if keeps_quorum(members, member):
-            return Remove(member, "its node is not a manager any more")
+            return Remove(member, "the member's node is not a manager any more")
     return None
 
 
@@ -140,8 +143,8 @@ def _to_promote(members: Sequence[MemberState], managers: set[str]) -> Promote |
 
 
 def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> Step | None:
-    """Return the next step for a joiner, one learner at a time. Its old member is removed first if it has lost the
-    data."""
+    """Return the next membership change for the managers that are waiting to join, one at a time. If a manager has lost
+    its data, its old member is removed first."""
     for joiner in joiners:
         if place(joiner, members) is not None:
             continue
@@ -159,8 +162,8 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
 
 
 def introduced(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
-    """Return the joiner's node with its addresses, if the record lacks them. Its agent reports them too, but the other
-    managers could be lost before it does."""
+    """Return the joining manager's node record with its addresses filled in, if the record lacks them. Its agent
+    reports them too, but the other managers could be lost before it does."""
     if not joiner.api:
         return []
     own = [(node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id]
@@ -172,8 +175,8 @@ def introduced(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
 
 
 def with_health(nodes: Sequence[Node], members: Sequence[MemberState]) -> list[Node]:
-    """Return the nodes whose manager status is out of date, updated. A demoted node's status is cleared once its member
-    is removed, which tells its agent to stop the manager."""
+    """Return updated records for the nodes whose manager status no longer matches the Raft members' health. A demoted
+    node's status is cleared once its member is removed, which tells its agent to stop the manager."""
     by_name = {member.name: member for member in members if member.name}
     changed: list[Node] = []
     for node in nodes:

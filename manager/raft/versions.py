@@ -11,17 +11,20 @@ from pyswarm.host.known_faults import faults
 Version = tuple[int, int, int]
 
 FIRST_WITHOUT_PEM: Version = (3, 6, 0)
-"""From this version on, etcd reads revocation lists only as DER."""
+"""The first etcd version that reads certificate revocation lists only in DER format, not PEM."""
 _LEARNERS_KEPT: Version = (3, 5, 26)
-"""The first version that records a learner's promotion in a way that 3.6 reads. Every manager except the first was a
-learner."""
+"""The first etcd version that records a learner's promotion to voter in a form that etcd 3.6 can read. This matters for
+every manager except the first, because they all joined as learners."""
 
 
 def parse_version(text: str) -> Version:
     """Parse the output of `etcd --version`. Raises Fatal if it is not recognized."""
     found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
     if found is None:
-        raise Fatal(f"`etcd --version` answered {text.strip()[:80]!r}: is that etcd?")
+        raise Fatal(
+            f"`etcd --version` printed {text.strip()[:80]!r}, which is not an etcd version: check that "
+            "`etcd` on the PATH is really etcd"
+        )
     return int(found[1]), int(found[2]), int(found[3])
 
 
@@ -39,7 +42,7 @@ def check_version(version: Version) -> None:
     """Raise Fatal for a version that is unsupported or can lose data."""
     way_out = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
-        raise Fatal(f"etcd {shown(version)} is not safe here: {why}: {way_out}")
+        raise Fatal(f"etcd {shown(version)} is not safe to use with pyswarm: {why}: {way_out}")
     if version >= (4, 0, 0):
         raise Fatal(f"etcd {shown(version)} is too new for this version of pyswarm: {way_out}")
 
@@ -51,8 +54,8 @@ def check_data(former: str, version: Version) -> None:
     last = _read(former) or unknown
     if last[:2] > version[:2]:
         raise Fatal(
-            f"the data here is from etcd {shown(last)}, which etcd {shown(version)} cannot read: install "
-            f"{last[0]}.{last[1]} again"
+            f"this manager's data is from etcd {shown(last)}, which etcd {shown(version)} cannot read: "
+            f"install etcd {last[0]}.{last[1]} again"
         )
     if version >= FIRST_WITHOUT_PEM > last and last < _LEARNERS_KEPT:
         raise Fatal(
@@ -61,8 +64,8 @@ def check_data(former: str, version: Version) -> None:
         )
     if version[1] > last[1] + 1:
         raise Fatal(
-            f"the data here is from etcd {shown(last)}, and etcd must be upgraded one minor version at a "
-            f"time: install {last[0]}.{last[1] + 1} before {shown(version)}"
+            f"this manager's data is from etcd {shown(last)}, and etcd must be upgraded one minor version at "
+            f"a time: install {last[0]}.{last[1] + 1} before {shown(version)}"
         )
 
 
@@ -79,6 +82,6 @@ def check_group(name: str, version: str, managers: Mapping[str, str]) -> None:
     with_versions = ", ".join(f"{each}: {shown(theirs[each])}" for each in sorted(theirs))
     wanted = f"{oldest[0]}.{oldest[1]}"
     raise Conflict(
-        f"{name} has etcd {shown(own)}, which cannot join the managers' ({with_versions}): install etcd {wanted} on "
-        f"{name}, or join it as a worker"
+        f"{name} has etcd {shown(own)}, which is incompatible with the managers' etcd versions "
+        f"({with_versions}): install etcd {wanted} on {name}, or join it as a worker"
     )

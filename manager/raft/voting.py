@@ -41,8 +41,8 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
 
 
 def _etcd_listens(config: NodeConfig) -> str:
-    """Return the address that etcd listens on besides loopback. It is only the advertised address, unless that is not
-    local (NAT)."""
+    """Return the address that etcd listens on besides loopback: only the node's advertised address, unless the machine
+    does not have that address itself (NAT)."""
     if config.listen_addr != ANY_ADDRESS:
         return config.listen_addr
     with socket.socket() as probe:
@@ -67,10 +67,11 @@ def has_others(config: NodeConfig) -> bool:
 
 
 def ask(config: NodeConfig) -> joining.Ask:
-    """Return a function that calls the first responding manager of those that the agent last knew."""
+    """Return a function that sends an API call to the other managers that this node last knew, trying each until one
+    responds."""
 
     async def call(method: str, request: object) -> Any:
-        reason = Unavailable("no other manager is known")
+        reason = Unavailable("this node does not know the address of any other manager")
         for address in others(nodeconfig.load(config.state)):
             stub = Stub(channel(f"ipv4:{address}", tls=node_tls(config)), ASK_TIMEOUT)
             try:
@@ -85,9 +86,9 @@ def ask(config: NodeConfig) -> joining.Ask:
 
 
 async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
-    """Join the Raft group, and return the running etcd and the store's key. Returns None if this manager is already a
-    member or starts a new cluster. Retries for as long as the others refuse; the agent stops a manager that was
-    demoted."""
+    """Join the Raft group, and return the running etcd and the store's encryption key. Returns None if this manager is
+    already a member or starts a new cluster. Retries for as long as the other managers refuse; if the node was demoted
+    meanwhile, its agent stops this process."""
     member = etcd_config(config)
     if joining.begun(member) or bootstrap.is_first(config.state):
         return None
@@ -107,6 +108,6 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
             return process, kept[-1]
         except (PermissionDenied, Conflict) as error:
             if str(error) != said:
-                log.warning("this manager cannot join the others: %s", error)
+                log.warning("this manager cannot join the other managers: %s", error)
             said = str(error)
         await asyncio.sleep(JOIN_RETRY)

@@ -39,22 +39,23 @@ class WantedDevices:
 
     driver: str
     count: int
-    """-1 and 0 mean all devices."""
+    """The number of devices requested; -1 and 0 mean all devices."""
     ids: tuple[str, ...]
     capabilities: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Static:
-    """The part of a request that depends only on a node's record. Equal values share cached filter results."""
+    """The placement requirements that can be checked against a node's record alone, without its current load. Tasks
+    with equal requirements share cached filter results."""
 
     constraints: tuple[Constraint, ...] = ()
     invalid: str = ""
-    """A constraint that could not be parsed: no node meets it."""
+    """A placement constraint that could not be parsed, if any. No node meets it."""
     platforms: tuple[tuple[str, str], ...] = ()
     """Normalized (os, architecture) pairs, where "" matches anything. An empty tuple allows every platform."""
     plugins: tuple[str, ...] = ()
-    """`Volume/nfs`, `Log/fluentd`, ..."""
+    """The plugins that the task needs, such as `Volume/nfs` or `Log/fluentd`."""
     encrypted: bool = False
     """Whether the task is on an encrypted network in a cluster with several nodes."""
     devices: tuple[str, ...] = ()
@@ -63,12 +64,12 @@ class Static:
     docker_socket: bool = False
     """Whether the task mounts the Docker socket."""
     follows_availability: bool = True
-    """Whether a drained or paused node refuses it."""
+    """Whether the task must stay off drained and paused nodes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What each task of one group requires of a node."""
+    """The placement requirements of a group of identical tasks: what each of them needs from a node."""
 
     service_id: str
     spec_version: int
@@ -79,17 +80,19 @@ class Request:
     max_replicas: int = 0
     ports: tuple[HostPort, ...] = ()
     volumes: tuple[tuple[str, str], ...] = ()
-    """(name, node id) of volumes that are bound to a node."""
+    """The task's volumes that tie it to a node, as (volume name, id of the node that has the data)."""
     uses: tuple[str, ...] = ()
     """The names of all volumes that the task mounts."""
     stopping: frozenset[str] = frozenset()
-    """Nodes on which a predecessor that uses the same exclusive volume is still stopping."""
+    """The nodes on which an older task that uses the same exclusive volume is still stopping."""
     beside: tuple[tuple[str, frozenset[str]], ...] = ()
-    """Services whose namespaces the tasks join, each with the nodes on which it runs."""
+    """The services whose namespaces the tasks join (as with `network_mode: service:NAME`), each with the nodes on which
+    it runs."""
 
 
 def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
-    """Build the placement request of `task`. Pass `homes` if the current plan has already assigned volumes to nodes."""
+    """Build the placement request of `task`. Pass `homes` if this scheduling pass has already assigned volumes to
+    nodes."""
     reserved = task.spec.resources.reservations
     return Request(
         service_id=task.service_id,
@@ -163,8 +166,9 @@ def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], .
 
 
 def _stopping(task: Task, view: View) -> frozenset[str]:
-    """Return the nodes on which a released task may not start yet, because its predecessor is still stopping there
-    after the node returned. A task that is held at READY may be prepared next to its predecessor."""
+    """Return the nodes on which a task may not start yet, because the task that it replaces is still stopping there
+    after the node came back. A task whose desired state is still READY is not restricted, because it is only being
+    prepared."""
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not one_at_a_time(view, service):
         return frozenset()
@@ -200,7 +204,7 @@ _NOT_ACTIVE = {"pause": Code.NODE_PAUSED, "drain": Code.NODE_DRAINED}
 
 
 def ready(static: Static, node: Node) -> Reason | None:
-    """Require the node to be READY, active, and free of severe health findings."""
+    """Require the node to be READY and active, and to have no severe problem reported by its health checks."""
     inactive = _NOT_ACTIVE.get(node.spec.availability) if static.follows_availability else None
     if code := _NOT_READY.get(node.status.state) or inactive:
         return _refusal(code)
@@ -318,7 +322,7 @@ def static_reason(static: Static, node: Node) -> Reason | None:
 
 
 def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """Require the task's volumes that have a home node to be on this node."""
+    """Require this node to be the home node of each of the task's volumes that has one."""
     del own
     for name, node_id in request.volumes:
         if node_id != node.id:
@@ -332,7 +336,8 @@ def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None
 
 
 def beside(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """Require the services whose namespaces the task joins to run on this node."""
+    """Require the services whose namespaces the task joins (as with `network_mode: service:NAME`) to run on this
+    node."""
     del load, own
     for name, nodes in request.beside:
         if node.id not in nodes:
@@ -383,7 +388,8 @@ DYNAMIC: tuple[Callable[[Request, Node, Load, int], Reason | None], ...] = (
     max_replicas,
     ports,
 )
-"""Each filter gets the node's load and the number of the service's own tasks on it."""
+"""The filters that depend on a node's current load. Each gets that load and the number of the service's own tasks on
+the node."""
 
 
 def dynamic_reason(request: Request, node: Node, usage: Usage) -> Reason | None:

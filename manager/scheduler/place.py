@@ -26,13 +26,15 @@ Rank = tuple[float, ...]
 
 
 def branches_of(node: Node, descriptors: Iterable[str]) -> tuple[str, ...]:
-    """Return the node's path in the preference tree: one label value per level, or "" for a missing label."""
+    """Return the node's position under a service's placement preferences (`spread`): its label value for each
+    preference, or "" for a missing label."""
     values = (label_of(descriptor, node) for descriptor in descriptors)
     return tuple(value for value in values if value is not None)
 
 
 class _Pool(Protocol):
-    """Nodes in order of preference. After `pop` returns a node, call `settle` before the next `pop`."""
+    """Candidate nodes for a task, in order of preference. After `pop` returns a node, call `settle` before the next
+    `pop`."""
 
     def pop(self) -> str | None: ...
 
@@ -58,8 +60,8 @@ class _Ranked:
 
 
 class _Lazy:
-    """A pool for spreading over many nodes without ranking them all. Nodes with no task of the service and no failures
-    come in the pre-sorted order of their total tasks; only the other nodes are ranked."""
+    """A pool of candidate nodes that avoids ranking all nodes of a large cluster. Nodes with no task of the service and
+    no recent failures are taken in the pre-sorted order of their total task count; only the other nodes are ranked."""
 
     def __init__(
         self,
@@ -81,7 +83,8 @@ class _Lazy:
 
 
 class _Tree:
-    """One level of the preference tree: takes from the branch with the fewest tasks of the service."""
+    """A pool of candidate nodes grouped by one placement preference (`spread` over a label). It picks from the group
+    with the fewest tasks of the service."""
 
     def __init__(self, branches: Mapping[str, tuple[int, _Pool]]) -> None:
         self._pools = {value: pool for value, (_, pool) in branches.items()}
@@ -105,7 +108,7 @@ class _Tree:
 
 
 class Placer:
-    """Chooses nodes for the tasks of one group, one task at a time.
+    """Chooses nodes for a group of identical tasks, one task at a time.
 
     `eligible` has the ids of the nodes that pass the static filters. Between two calls of `next`, the caller adds the
     placed task to `usage`. `reasons` counts why the nodes that were tried could not run a task; it is complete once
@@ -206,10 +209,12 @@ class Placer:
 
 @dataclass(slots=True)
 class _Leaf:
-    """One node's candidates for removal. The last one is removed first."""
+    """The tasks on one node that may be removed when a service scales down. The last task in the list is removed
+    first."""
 
     count: int
-    """Wanted tasks of the service on the node, candidates or not."""
+    """The number of the service's tasks that should be running on the node, whether or not they are candidates for
+    removal."""
     total: int
     tasks: list[Task]
 
@@ -225,18 +230,19 @@ class _Leaf:
 
 @dataclass(slots=True)
 class _Branch:
-    """A level of the preference tree, or the nodes below its last level."""
+    """A group of nodes that share a label value of the service's placement preferences. Its children are the groups of
+    the next preference or, after the last preference, the nodes."""
 
     children: Mapping[str, _Branch | _Leaf]
     count: int
     sign: int
-    """1 takes from the fullest child, -1 from the emptiest."""
+    """The removal order: 1 removes from the child with the most tasks first, -1 from the child with the fewest."""
     total: int = 0
     left: int = 0
     heap: list[tuple[int, int, str]] = field(default_factory=list[tuple[int, int, str]])
 
     def start(self) -> None:
-        """Rank the children that have candidates."""
+        """Rank the child groups or nodes that have tasks to remove."""
         self.left = sum(child.left for child in self.children.values())
         self.heap = [self._entry(key, child) for key, child in self.children.items() if child.left]
         heapq.heapify(self.heap)

@@ -45,7 +45,8 @@ _MAX_STATICS = 256
 
 
 class Scheduler:
-    """The scheduler as a reconciler. Its caches follow the view (see `Usage`)."""
+    """The reconciler that assigns pending tasks to nodes. Its caches are derived from the cluster state (see
+    `Usage`)."""
 
     def __init__(self) -> None:
         self.usage = Usage()
@@ -128,8 +129,9 @@ class Scheduler:
     def _add_services_that_fit(
         self, view: View, nodes: list[Node], services: dict[str, None], plan: Plan, now: float
     ) -> None:
-        """Add the waiting services that have a task that now fits on one of `nodes`. For the other services only the
-        counts in their reason change, so they are checked when that is due for a refresh."""
+        """Add to `services` those with a pending task that now fits on one of `nodes`. For other pending services, only
+        the node counts in their "no suitable node" reason change, so they are checked when that reason is due for a
+        refresh."""
         for id in self.usage.waiting_services():
             if id in services:
                 continue
@@ -141,7 +143,7 @@ class Scheduler:
                 plan.wake_at(("service", id), max(due, now))
 
     def _samples(self, view: View, service_id: str) -> list[Task]:
-        """Return one waiting task for each distinct request among the service's waiting tasks."""
+        """Return one pending task for each distinct set of placement requirements among the service's pending tasks."""
         service = view.get(Service, service_id)
         each = service is not None and service.spec.volumes_per_slot
         ids = (self.usage.waiting_tasks if each else self.usage.waiting_samples)(service_id)
@@ -164,7 +166,8 @@ class Scheduler:
             self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
 
     def _take_over(self, view: View, task: Task, plan: Plan, now: float) -> bool:
-        """Assign the task to the node that ran its preflight, and so has its image. Returns whether it fits there."""
+        """Try to assign the task to the node that ran its preflight check, which already has its image. Returns whether
+        the task fits there."""
         mates = view.tasks_of_slot(task) if task.rollout else ()
         node = next((view.node(old.node_id) for old in mates if old.preflight_for == task.id), None)
         if node is None:
@@ -217,15 +220,16 @@ class Scheduler:
                     plan.wake_at(key, now + BESIDE_LOOK)
                 return
             if self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now) and tasks[number + 1 :]:
-                # The volume now has a home, which binds the rest
+                # The volume now has a home node, which restricts where the remaining tasks can go
                 self._place_group(view, key, tasks[number + 1 :], plan, now)
                 return
 
     def _may_leave_volumes(
         self, view: View, key: Key, request: Request, task: Task, plan: Plan, now: float
     ) -> bool:
-        """Return whether the slot has waited for its volumes' node for `volumes_move_after`, and schedule a check if
-        not. A volume that is being moved or restored is waited for without a limit."""
+        """Return whether the task may start on another node without its volumes' data, because it has waited
+        `volumes_move_after` for their home node. If not, schedule another check. A volume that is being moved or
+        restored is waited for without a limit."""
         if not task.slot_volumes or not request.volumes:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
@@ -240,7 +244,8 @@ class Scheduler:
         return until <= now
 
     def _static(self, view: View, static: Static) -> tuple[Mapping[str, None], Counter[Reason]]:
-        """Return the nodes that pass the static filters, and the counted reasons against the other nodes."""
+        """Return the nodes that pass the load-independent filters, and for the rejected nodes a count of each
+        reason."""
         known = self._statics.get(static)
         if known is None:
             if len(self._statics) >= _MAX_STATICS:
@@ -294,7 +299,7 @@ def _group(task: Task) -> object:
 
 
 def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
-    """Count, by node id, the running tasks that an update replaces with these."""
+    """Count, by node id, the running tasks that these new tasks will replace in an update."""
     successors = (task for task in tasks if task.rollout in ("replacing", "failed"))
     old = (each for task in successors for each in view.tasks_of_slot(task))
     return Counter(each.node_id for each in old if running(each) and wanted(each))
@@ -306,7 +311,8 @@ def _has_made_room(view: View, task: Task) -> bool:
 
 
 def _holds(task: Task | None) -> int:
-    """Return 2 if the task is wanted and holds resources, 1 if it only holds resources, and otherwise 0."""
+    """Rank how strongly a task occupies its node: 2 if it holds resources and should keep running, 1 if it holds
+    resources but is stopping, and otherwise 0."""
     return 1 + wanted(task) if task is not None and holds_resources(task) else 0
 
 

@@ -19,16 +19,17 @@ from pyswarm.specs import GenericResource, PortConfig
 from pyswarm.status.tasks import wanted
 
 HostPort = tuple[int, str, str]
-"""(port, protocol, the node's address or "" for all addresses)."""
+"""Identifies a host port as (port, protocol, the node's address or "" for all addresses)."""
 
 WaitingGroup = tuple[int, str]
-"""The spec version, and the task's id if it is tied to one node. Such a task forms a group of its own."""
+"""The key by which identical pending tasks are grouped: the spec version, and the task's id if the task is tied to one
+node and so forms a group of its own."""
 
 FAILURE_WINDOW = 300.0
-"""Seconds for which a failure counts against a node."""
+"""Seconds for which a task's failure lowers its node's rank for that service."""
 MAX_FAILURES = 5
-"""The number of recent failures at which a node is ranked last. One task that the node could not even prepare, for
-example because of a missing bind path or image, counts as that many."""
+"""The number of recent task failures at which a node is ranked last for a service. A single task that the node could
+not even prepare, for example because of a missing bind path or image, counts as this many failures."""
 
 
 def host_ports(ports: Iterable[PortConfig]) -> tuple[HostPort, ...]:
@@ -52,14 +53,14 @@ class Load:
     nano_cpus: int = 0
     memory: int = 0
     total: int = 0
-    """Wanted tasks of all services."""
+    """The number of tasks, of all services, that should be running on the node."""
     discrete: Counter[str] = field(default_factory=Counter[str])
-    """Generic resources by kind, counted."""
+    """The reserved units of each kind of countable generic resource."""
     named: Counter[tuple[str, str]] = field(default_factory=Counter[tuple[str, str]])
-    """Generic resources by kind and name."""
+    """The reserved named generic resources, by kind and name."""
     ports: Counter[HostPort] = field(default_factory=Counter[HostPort])
     abandoned: Counter[tuple[str, str]] = field(default_factory=Counter[tuple[str, str]])
-    """(volume, service) of removed tasks that have not stopped yet."""
+    """The volumes still mounted by removed tasks that have not stopped yet, as (volume, service)."""
 
 
 NO_LOAD = Load()
@@ -77,7 +78,7 @@ class _Placed:
     ports: tuple[HostPort, ...]
     wanted: bool
     abandoned: tuple[str, ...] = ()
-    """The volumes of a removed task."""
+    """The task's volumes, if the task was removed but has not stopped yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +91,7 @@ class _Waiting:
 
 @dataclass(frozen=True, slots=True)
 class _Failed:
-    """A failure that may count against a node."""
+    """A task failure that may lower its node's rank when the service's next task is placed."""
 
     service_id: str
     spec_version: int
@@ -142,7 +143,8 @@ class Usage:
 
     @classmethod
     def of(cls, tasks: Iterable[Task]) -> Usage:
-        """Return the usage of these tasks only, for checking a single node. The result does not follow a view."""
+        """Return a usage cache of only these tasks, for checking a single node. It is not kept in sync with the cluster
+        state."""
         usage = cls()
         for task in tasks:
             usage.replace(task.id, task)
@@ -181,7 +183,7 @@ class Usage:
             self.replace(task.id, task)
 
     def sync(self, view: View) -> None:
-        """Read all marked tasks and nodes from `view`."""
+        """Update the cache from the cluster state (`view`) for all tasks and nodes that were marked as changed."""
         if self._view is not view:
             self.rebuild(view)
             return
@@ -204,7 +206,8 @@ class Usage:
             self._count(task_id, after, 1)
 
     def assume(self, task: Task) -> None:
-        """Count an assignment that a plan is about to make. The next `sync` checks it against the view."""
+        """Count a task's assignment to a node before it is committed. The next `sync` checks it against the stored
+        state."""
         self.replace(task.id, task)
         self._dirty[task.id] = None
 
@@ -274,11 +277,12 @@ class Usage:
         return self._loads.get(node_id, NO_LOAD)
 
     def order(self) -> list[tuple[int, str]]:
-        """Return a copy of the (wanted tasks, node id) pairs of all nodes, fewest tasks first."""
+        """Return (number of tasks that should be running, node id) for all nodes, fewest tasks first. The list is a
+        copy."""
         return self._order.copy()
 
     def service_counts(self, service_id: str) -> Mapping[str, int]:
-        """Return the number of the service's wanted tasks by node id, omitting nodes that have none."""
+        """Return, by node id, the number of the service's tasks that should be running. Nodes with none are omitted."""
         return self._by_service.get(service_id, _NO_COUNTS)
 
     def waiting_services(self) -> list[str]:
@@ -290,7 +294,7 @@ class Usage:
         return [id for tasks in self._waiting.get(service_id, {}).values() for id in tasks]
 
     def waiting_samples(self, service_id: str) -> list[str]:
-        """Return the id of one waiting task from each of the service's groups."""
+        """Return the id of one pending task from each group of identical pending tasks of the service."""
         return [next(iter(tasks)) for tasks in self._waiting.get(service_id, {}).values()]
 
     def recent_failures(self, service_id: str, spec_version: int, now: float) -> Mapping[str, int]:

@@ -29,7 +29,8 @@ from pyswarm.validation.constraints import node_matches
 
 
 class Homes:
-    """The volumes' home nodes according to the view, plus those that the current plan has assigned."""
+    """Looks up the home node of each volume (the node that has its data), including homes that the current scheduling
+    pass has just assigned."""
 
     def __init__(self, view: View) -> None:
         self._view = view
@@ -40,8 +41,8 @@ class Homes:
         return self._decided.get(name) or self._view.by_name(Volume, name)
 
     def of(self, task: Task) -> tuple[tuple[str, str], ...]:
-        """Return (name, node id) for each volume that binds the task to a node. The node id is "" during a move's final
-        sync."""
+        """Return (volume name, home node id) for each volume that ties the task to a node. The node id is "" during the
+        final sync of a volume move."""
         found = ((name, self.record(name)) for name, _ in self._bound(task))
         return tuple(
             (name, "" if leaving(known) else known.node_id)
@@ -50,8 +51,8 @@ class Homes:
         )
 
     def settle(self, task: Task) -> Sequence[Volume]:
-        """Return updated records for the volumes that get their home on the node to which the task was just
-        assigned."""
+        """Return updated records for the task's volumes that have no home node yet, making the task's newly assigned
+        node their home."""
         made = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
         self._decided.update((record.spec.name, record) for record in made)
         return made
@@ -64,8 +65,8 @@ class Homes:
                 yield name, mount
 
     def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
-        """Return the volume's record with the task's node as its home. Returns None if it already is, or if no service
-        writes to the volume."""
+        """Return the volume's record with the task's node as its home node. Returns None if that node is already the
+        home, or if no service writes to the volume."""
         known = self.record(name)
         if known is not None and known.node_id == task.node_id:
             return None
@@ -81,8 +82,9 @@ class Homes:
         return replace(record, node_id=task.node_id, anywhere=False)
 
     def _comes_first(self, task: Task, name: str) -> bool:
-        """Return whether a read-only task may give the volume its home, which saves readers a move when the writer
-        starts. It may not if that would evict other readers, or if a writer could not run on that node."""
+        """Return whether the node of a task that only reads the volume may become the volume's home node. That saves
+        the readers a move when a writer starts. It is not allowed if it would evict other readers, or if a writer could
+        not run on that node."""
         view, node = self._view, self._view.get(Node, task.node_id)
         wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
         if node is None or not node_matches(wanted, node):
@@ -120,7 +122,8 @@ def leaving(volume: Volume) -> bool:
 
 
 def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
-    """Return why a task waits whose volume is on a node that cannot take it. `node_id` is "" during a move."""
+    """Return the pending reason for a task whose volume is on a node that cannot run the task. `node_id` is "" while
+    the volume is being moved."""
     record = view.by_name(Volume, volume)
     if not node_id:
         restored = record is not None and record.move is not None and record.move.snapshot
@@ -138,7 +141,8 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
 
 
 def _namesake_with(view: View, host: str, volume: str) -> str:
-    """Return `host` if a ready node of that name has data of the volume: probably the same machine, joined again."""
+    """Return the host name `host` if a ready node with that name has the volume's data, and otherwise "". Such a node
+    is probably the volume's lost home node, which has joined again."""
     nodes = (node for node in view.nodes() if node.description.hostname == host and view.is_ready(node.id))
     return host if any(volume in node.description.volumes for node in nodes) else ""
 
@@ -170,8 +174,9 @@ def _spread(service: Service) -> bool:
 
 
 def one_at_a_time(view: View, service: Service) -> str:
-    """Return a volume that only one of the service's tasks may use at a time, or "". That is a per-slot volume, or one
-    that a single-replica service writes to. The replicas of a larger service share their volume anyway."""
+    """Return the name of a volume that only one of the service's tasks may use at a time, or "" if there is none. That
+    is a per-slot volume, or a volume that a single-replica service writes to. The replicas of a larger service share
+    their volume anyway."""
     spec = service.spec
     if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
         return ""

@@ -60,14 +60,15 @@ class Batch:
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """Proof of leadership: the election key and the revision at which it was created."""
+    """A fencing token that proves leadership: the leader's election key and the revision at which it was created."""
 
     key: str
     create_revision: int
 
 
 class StaleWrite(Conflict):
-    """A version or name comparison failed. `kind` and `id` identify the object, if it is known."""
+    """Raised when a commit conflicts with the store: an object has changed since it was read, or a name is taken.
+    `kind` and `id` identify the object, if it is known."""
 
     def __init__(self, message: str, kind: str = "", id: str = "") -> None:
         super().__init__(message)
@@ -76,11 +77,12 @@ class StaleWrite(Conflict):
 
 
 class Deposed(Unavailable):
-    """The fence failed: another manager is the leader, or the lease expired."""
+    """Raised when this manager is no longer the leader: another manager was elected, or its lease expired."""
 
 
 class Compacted(PyswarmError):
-    """The watch starts before the oldest retained revision. List again and watch from there."""
+    """Raised when a watch starts before the oldest revision that the store retains. The caller must list the objects
+    again, and watch from there."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +93,8 @@ class Listing:
 
 
 UntilGone = Callable[[str], Awaitable[None]]
-"""Returns once a candidate appears to be gone. If that is wrong, a live leader is deposed, which is safe."""
+"""A function that returns once an election candidate's process appears to be gone. If it is wrong, a live leader loses
+leadership, which is safe."""
 
 
 class Records(Protocol):
@@ -119,9 +122,9 @@ class Store(Records, Protocol):
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
-        """Wait until `candidate` is the leader. Leaving the context resigns immediately. A name identifies one process,
-        so the lease of an earlier process with that name is revoked instead of waited for. So is that of a candidate
-        ahead that `until_gone` reports as gone."""
+        """Run for leader, and wait until `candidate` is elected. Leaving the context resigns immediately. A candidate
+        name identifies one process, so the lease of an earlier process with that name is revoked instead of waited for.
+        The lease of an older candidate is also revoked if `until_gone` reports it as gone."""
         ...
 
     async def leader(self) -> str | None:
@@ -134,18 +137,19 @@ class Store(Records, Protocol):
 
 
 class Leadership(Protocol):
-    """A won election."""
+    """A handle on this manager's leadership, from winning the election until losing it."""
 
     @property
     def fence(self) -> Fence: ...
 
     async def lost(self) -> None:
-        """Return once the lease could not be renewed in time, or the election key is gone."""
+        """Wait until leadership is lost: the lease could not be renewed in time, or the election key is gone."""
         ...
 
     async def confirm(self) -> None:
-        """Confirm that this candidate was still the leader after the call started. As the only writer, it then had the
-        latest state. Raises Deposed, or Unavailable if the store does not respond."""
+        """Confirm that this manager was still the leader at some point after the call started. Since the leader is the
+        only writer, its in-memory state was then up to date. Raises Deposed, or Unavailable if the store does not
+        respond."""
         ...
 
     def one_member(self) -> bool:
@@ -153,6 +157,7 @@ class Leadership(Protocol):
         ...
 
     async def outlast(self, silence: float) -> None:
-        """Change the lease to last `silence` seconds (more in a large store) without renewal. A longer lease is renewed
-        less often, but delays failover. Waits while the store is unreachable. Raises Deposed."""
+        """Change the leadership lease so that it lasts `silence` seconds without renewal (longer in a large store). A
+        longer lease is renewed less often, but delays failover. Waits while the store is unreachable. Raises Deposed if
+        leadership is lost."""
         ...

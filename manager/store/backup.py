@@ -38,10 +38,11 @@ from pyswarm.transport.wire import decode, encode
 MAGIC = b"PYSWARM BACKUP 1\n"
 SEALED = b"PYSWARM SEALED BACKUP 1\n"
 FOOTER = b"PYSWARM IMAGES 1\n"
-"""The last bytes of a backup with images, preceded by the length of the state."""
+"""The marker at the end of a backup file that includes images. It is preceded by the length of the cluster state in the
+file."""
 _SALT, _NONCE = 16, 12
 COST = 2**16
-"""scrypt's N. Each passphrase guess costs 64 MiB and a tenth of a second."""
+"""The cost parameter of scrypt (N). Each passphrase guess costs 64 MiB and a tenth of a second."""
 _DIGEST = hashlib.sha256().digest_size
 
 
@@ -91,7 +92,8 @@ def _read(path: Path) -> bytes:
 
 
 def state_length(path: Path) -> int | None:
-    """Return the length of the state in a backup with images, or None for one without."""
+    """Return the length in bytes of the cluster state at the start of a backup file that also includes images. Returns
+    None for a backup without images."""
     size = struct.calcsize(">Q") + len(FOOTER)
     with path.open("rb") as file:
         end = file.seek(0, os.SEEK_END)
@@ -114,7 +116,10 @@ def decrypted(data: bytes, passphrase: str) -> bytes:
     try:
         return AESGCM(passphrase_key(passphrase, salt)).decrypt(nonce, sealed, SEALED)
     except (InvalidTag, ValueError):
-        raise Invalid("this is not the passphrase of the backup, or the file is damaged") from None
+        raise Invalid(
+            "the backup cannot be decrypted: this is not the passphrase that it was made with, or the file "
+            "is damaged"
+        ) from None
 
 
 def passphrase_key(passphrase: str, salt: bytes) -> bytes:
@@ -180,4 +185,7 @@ def _kind(name: str) -> Kind:
     for kind in KINDS:
         if kind == name:
             return kind
-    raise Invalid(f"the backup holds a {name}, which this version of pyswarm does not know: use a newer one")
+    raise Invalid(
+        f"the backup holds an object of kind {name}, which this version of pyswarm does not know: restore it "
+        "with a newer version"
+    )

@@ -56,7 +56,7 @@ class _Seal:
 
 
 class Writer:
-    """Appends archives after a backup's state."""
+    """Appends image and volume archives to a backup file, after the cluster state."""
 
     def __init__(self, file: IO[bytes], seal: _Seal) -> None:
         self._file = file

@@ -48,7 +48,8 @@ _FIRST_PAGE = 128
 _PAGE = 2000
 _PAGE_BYTES = 16 * 1024 * 1024
 _ATTEMPTS = 4
-"""The most attempts for a commit that is rejected for a recoverable reason: a rename or a barrier."""
+"""The maximum number of attempts for a commit that etcd rejects for a recoverable reason: an object is being renamed,
+or the election key was written meanwhile (see `_settle`)."""
 
 
 class Seal(Protocol):
@@ -71,9 +72,10 @@ class EtcdStore:
         self._seal = seal
         self._keys = Keys(prefix)
         self._writes: dict[str, int] = {}
-        """The write count of each of our fences' election keys, which commits also compare."""
+        """How often each of this process's election keys has been written. Commits compare this count, so that a
+        delayed commit can be invalidated (see `_settle`)."""
         self._doubtful: set[str] = set()
-        """The election keys under which a commit with an unknown outcome was sent."""
+        """The election keys of leadership terms in which a commit timed out, so that its outcome is unknown."""
         self._election = Election(client, self._keys, self._forget)
 
     @classmethod
@@ -128,7 +130,9 @@ class EtcdStore:
         value = kv.value
         if value.startswith(SEALED):
             if self._seal is None:
-                raise Fatal(f"the store's {kind} {id} is encrypted, and there is no key to decrypt it")
+                raise Fatal(
+                    f"the store's {kind} {id} is encrypted, and this manager has no key to decrypt it"
+                )
             value = self._seal.open(value)
         try:
             return decode(kind, value, kv.mod_revision)
@@ -155,7 +159,9 @@ class EtcdStore:
                 return answer.header.revision
             if self._renames(answer, changes, steps, fence):
                 renamed = await self._stored_names(changes)
-        raise StaleWrite("the objects keep being changed concurrently: read again")
+        raise StaleWrite(
+            "the commit kept conflicting with concurrent changes: read the objects again and retry"
+        )
 
     async def _send(self, request: pb.TxnRequest, fence: Fence | None) -> pb.TxnResponse:
         try:
@@ -166,12 +172,12 @@ class EtcdStore:
             raise
 
     async def _settle(self) -> None:
-        """After a fenced commit with an unknown outcome, ensure that it has either been applied or never will be, so
-        that the next read stays valid.
+        """After one of the leader's commits has an unknown outcome, ensure that it has either been applied or never
+        will be, so that the next read stays valid.
 
         A transaction can be delayed for seconds (a slow disk, a forwarding follower) after its sender has timed out.
-        Every fenced commit compares the write count of its election key, so writing that key once more rejects all
-        delayed transactions."""
+        Every commit by the leader compares the write count of its election key, so writing that key once more rejects
+        all delayed transactions."""
         for key in sorted(self._doubtful):
             name = key.encode()
             exists = pb.Compare(key=name, target=pb.Compare.VERSION, result=pb.Compare.GREATER, version=0)
@@ -224,8 +230,9 @@ class EtcdStore:
         steps: Sequence[NameStep],
         fence: Fence | None,
     ) -> bool:
-        """Examine a rejected transaction. Raises the cause, or returns whether an object is being renamed so that its
-        old name must be looked up."""
+        """Find out why etcd rejected a transaction. Raises the error for a version conflict or lost leadership.
+        Otherwise returns whether an object is being renamed, in which case its old name must be looked up before a
+        retry."""
         found = iter([next(iter(r.response_range.kvs), pb.KeyValue()) for r in answer.responses])
         if fence is not None:
             key = next(found)
@@ -244,7 +251,8 @@ class EtcdStore:
         return False
 
     async def _stored_names(self, changes: Sequence[Change]) -> Mapping[ObjectKey, str]:
-        """Return the stored names of the changed objects, checking that each still has its change's version."""
+        """Return the names that the changed objects currently have in the store. Also checks that each object is still
+        at the version that its change is based on."""
         old = [c for c in changes if c.obj.meta.version and unique_name(c.obj)]
         objects = await asyncio.gather(*(self.get(*key_of(change)) for change in old))
         names: dict[ObjectKey, str] = {}

@@ -37,9 +37,9 @@ AVOID = 2.0
 ATTEMPT = 1.5
 """The timeout in seconds per endpoint for a request that can be retried on another."""
 _DOUBT = 0.4
-"""The interval in seconds at which a slow write is checked for a leader change."""
+"""While a write is slow, the seconds between checks of whether etcd's leader has changed."""
 _METADATA = (("hasleader", "true"),)
-"""Makes a member reject the call, or end the stream, immediately while it has no leader."""
+"""The gRPC metadata that makes an etcd member reject a call, or end a stream, immediately while it has no leader."""
 
 T = TypeVar("T")
 RequestT = TypeVar("RequestT", bound=Message)
@@ -48,7 +48,7 @@ ResponseT = TypeVar("ResponseT", bound=Message)
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[RequestT, ResponseT]):
-    """One of etcd's methods."""
+    """Describes one method of etcd's gRPC API."""
 
     path: str
     request: type[RequestT]
@@ -135,7 +135,9 @@ async def _replaced(answer: Awaitable[T]) -> T:
         task = asyncio.current_task()
         if task is not None and task.cancelling():
             raise
-        raise Unavailable("the connection to etcd was replaced during the call") from None
+        raise Unavailable(
+            "the call to etcd was interrupted, because the client switched to new endpoints or a new certificate"
+        ) from None
 
 
 class _Answer(Protocol):
@@ -173,7 +175,10 @@ class _Endpoint:
     def check_open(self) -> None:
         """Raise Unavailable if the channel is closed. Call this before each use."""
         if self.closed:
-            raise Unavailable("the connection to etcd was replaced")
+            raise Unavailable(
+                "the connection to etcd was closed, because the client switched to new endpoints or a new "
+                "certificate"
+            )
 
     def ready(self) -> bool:
         return self.channel.get_state(try_to_connect=True) is grpc.ChannelConnectivity.READY
@@ -194,11 +199,11 @@ class _Endpoint:
         return answer
 
     async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
-        """Like `unary`, but gives up early on a write that will never get a response.
+        """Send a write to this etcd member like `unary`, but give up early if it will never get a response.
 
-        If the leader dies after a follower has forwarded a write to it, the follower lets the client wait. A slow write
-        is therefore abandoned once the term has changed or the member stops responding, but not if only the disk is
-        slow."""
+        If etcd's leader dies after a follower has forwarded a write to it, the follower lets the client wait. A slow
+        write is therefore abandoned once the Raft term has changed or the member stops responding, but not if only the
+        disk is slow."""
         term = self.term
         async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
             strikes = 0
@@ -213,7 +218,8 @@ class _Endpoint:
             return sending.result()
 
     async def _lost(self, term: int) -> bool:
-        """Return whether a write that was sent in this term may have been lost."""
+        """Return whether a write that was sent during this Raft term may have been lost, because the term has changed
+        or the member does not respond."""
         try:
             status = await self.unary(STATUS, pb.StatusRequest(), _DOUBT)
         except (grpc.aio.AioRpcError, Unavailable):
@@ -225,8 +231,9 @@ class EtcdClient:
     """Sends each call to the first endpoint that responds. Use and close it in one event loop."""
 
     def __init__(self, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0) -> None:
-        """`endpoints` are host:port, with our own member first. `timeout` limits each call, including failover. Members
-        must present etcd's name, whatever name `tls` has."""
+        """`endpoints` are the members' host:port addresses, with this manager's own member first. `timeout` limits each
+        call, including failover. The members' certificates must have etcd's fixed server name; the server name in `tls`
+        is ignored."""
         if not endpoints:
             raise Invalid("no etcd endpoint was given")
         self._tls = tls
@@ -391,8 +398,9 @@ class EtcdClient:
         return status is not None and bool(status.leader)
 
     def keep_alive(self, lease: int, ttl: float, asked: float, lost: Callable[[], None]) -> Renewals:
-        """Keep a lease of `ttl` seconds, requested at `asked` (monotonic), alive from a separate thread. Close the
-        result when done. `lost` is called if the lease is gone or could not be renewed in time."""
+        """Renew a lease of `ttl` seconds from a separate thread, and return the renewer, which the caller must close.
+        `asked` is the monotonic time at which the lease was requested. `lost` is called if the lease is gone or could
+        not be renewed in time."""
         return Renewals(lease, ttl, asked, self._connected, LEASE_KEEP_ALIVE.path, lost)
 
     def _connected(self, attempt: int) -> grpc.Channel:
@@ -424,7 +432,10 @@ class EtcdClient:
                     async for response in responses:
                         delay = 0.0
                         if response.header.cluster_id != (cluster or response.header.cluster_id):
-                            raise Compacted("the store was replaced while it was watched")
+                            raise Compacted(
+                                "etcd's data was replaced, for example by a restored backup, while this "
+                                "manager was watching it"
+                            )
                         cluster = response.header.cluster_id
                         if not response.events and not response.created:
                             # A progress notification: the watch has seen everything up to this revision.
@@ -485,7 +496,8 @@ async def _watch_once(
             if response.canceled:
                 if response.compact_revision:
                     raise Compacted(
-                        f"the store has compacted its history before revision {response.compact_revision}"
+                        "the watch cannot resume: etcd has compacted its history before revision "
+                        f"{response.compact_revision}"
                     )
                 raise Unavailable(f"etcd at {endpoint.address} ended the watch: {response.cancel_reason}")
             if whole is None:

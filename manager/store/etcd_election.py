@@ -26,7 +26,8 @@ from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbr
 from pyswarm.errors import NotFound, Unavailable
 
 _OBJECTS_A_SECOND, _MOST_PATIENCE = 1000, 10.0
-"""The leader's lease is one second longer for each this many objects in the store, up to this many seconds."""
+"""The leadership lease grows by one second for every `_OBJECTS_A_SECOND` objects in the store, up to `_MOST_PATIENCE`
+seconds."""
 _SIZE_CHECK = 60.0
 """Seconds between checks of whether the store's size needs a longer lease."""
 _EVICT = 0.4
@@ -39,7 +40,7 @@ class Election:
     """The leader election part of `manager.store.Store`."""
 
     def __init__(self, client: EtcdClient, keys: Keys, ended: Callable[[str], None]) -> None:
-        """`ended` is called with the key of each of our candidacies when it ends."""
+        """`ended` is called with this process's election key whenever one of its candidacies ends."""
         self._client = client
         self._keys = keys
         self._ended = ended
@@ -96,7 +97,8 @@ class Election:
                 await asyncio.sleep(_RETRY)
 
     async def _move_key(self, fence: Fence, lease: _Lease) -> None:
-        """Attach the election key to another lease. Concurrent commits see that the key was written, and are resent."""
+        """Attach the leader's election key to another lease. This counts as a write of the key, so concurrent commits
+        are rejected once and resent."""
         key = fence.key.encode()
         put = pb.PutRequest(key=key, ignore_value=True, lease=lease.id)
         request = pb.TxnRequest(
@@ -133,7 +135,8 @@ class Election:
         return (await self._client.call(RANGE, request, repeatable=True)).kvs
 
     async def _win(self, candidate: str, lease: _Lease, until_gone: UntilGone | None) -> Fence | None:
-        """Wait until all older candidates are gone and return the fence, or None if the lease was lost meanwhile."""
+        """Wait until this candidate is elected, which is when all older candidates are gone. Returns the fencing token,
+        or None if the candidate's lease was lost meanwhile."""
         async with run_concurrently(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (
             turn,
             lost,
@@ -142,8 +145,8 @@ class Election:
             return turn.result() if turn.done() and not lost.done() else None
 
     async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
-        """Queue behind the existing candidates and wait for each to go. Returns None if etcd no longer has the lease,
-        which the renewing thread may not have noticed yet."""
+        """Register as a candidate behind the existing ones, and wait until each of them is gone. Returns None if etcd
+        no longer has this candidate's lease, which the renewing thread may not have noticed yet."""
         key = self._keys.candidate(lease)
         while True:
             try:
@@ -170,7 +173,8 @@ class Election:
         return answer.responses[0].response_range.kvs[0].create_revision
 
     async def _outlast(self, ahead: pb.KeyValue, revision: int, until_gone: UntilGone | None) -> None:
-        """Wait until the candidate ahead is gone, revoking its lease if its process is dead."""
+        """Wait until the next older election candidate (`ahead`) is gone. If its process is dead, revoke its lease
+        instead of waiting for it to expire."""
         until_deleted = self._until_deleted(ahead.key, revision)
         if until_gone is None:
             await until_deleted
@@ -196,7 +200,8 @@ class Election:
             await asyncio.sleep(0.05)
 
     async def _ahead(self, created: int) -> tuple[pb.KeyValue, int] | None:
-        """Return the candidate just ahead of the one created at this revision, and the response's revision."""
+        """Return the election candidate that is next in line before the one whose key was created at revision
+        `created`, and the store's current revision."""
         request = pb.RangeRequest(
             key=self._keys.election,
             range_end=successor(self._keys.election),
@@ -220,7 +225,8 @@ class Election:
             await self._until_deleted(fence.key.encode(), fence.create_revision)
 
     async def _confirm(self, fence: Fence) -> None:
-        """Confirm with a majority of the members that the fence still holds."""
+        """Confirm with a majority of etcd's members that this manager's election key still exists, so that it is still
+        the leader."""
         found = (await self._client.read(pb.RangeRequest(key=fence.key.encode(), keys_only=True))).kvs
         if not found or found[0].create_revision != fence.create_revision:
             raise Deposed(NOT_LEADING)
@@ -304,7 +310,7 @@ class _Lease:
         self._tended = Background()
 
     def watch_over(self, ending: Coroutine[None, None, object]) -> None:
-        """The lease counts as lost when `ending` returns."""
+        """Treat the lease as lost as soon as the awaitable `ending` returns."""
         self.tend(self._until(ending))
 
     def tend(self, work: Coroutine[None, None, None]) -> None:
@@ -312,8 +318,8 @@ class _Lease:
         self._tended.start(work, f"tend lease {self.id:x}")
 
     async def wish(self, silence: float) -> None:
-        """Request a lease of `silence` seconds and wait until it is in effect. Raises Deposed. Only one caller at a
-        time."""
+        """Ask for the leadership lease to last `silence` seconds without renewal, and wait until that is in effect.
+        Raises Deposed if leadership is lost. Only one caller at a time."""
         done = asyncio.get_running_loop().create_future()
         self._wish = silence, done
         self._wished.set()
@@ -323,7 +329,8 @@ class _Lease:
             raise Deposed("this manager is no longer the leader")
 
     async def next_wish(self, last: float, timeout: float) -> float:
-        """Return the next requested duration, or the last one after `timeout` seconds."""
+        """Wait for a request to change the lease's duration, and return that duration. Returns `last` if none arrives
+        within `timeout` seconds."""
         await within(timeout, self._wished.wait())
         return last if self._wish is None else self._wish[0]
 
@@ -351,7 +358,7 @@ class _Lease:
             self.lost.set()
 
     async def drop(self) -> None:
-        """Stop renewing."""
+        """Stop renewing the lease."""
         await self._tended.end()
         for other in self.others:
             await other.drop()
@@ -374,7 +381,7 @@ class _EtcdLeadership:
         self._lease = lease
         self._confirm = confirm
         self._questions = SingleFlight[int, None]()
-        """Keyed by the number of requests sent before."""
+        """The confirmation requests to etcd, keyed by the number of requests sent before each."""
         self._put = 0
         self._turn = asyncio.Lock()
 

@@ -27,19 +27,22 @@ ASKED = 3.0
 """Seconds between checks that the event loop is alive."""
 
 SELDOM, LONGEST_PAUSE = 5.0, 10.0
-"""Seconds between renewals. From the first value on, the stream is closed in between, because gRPC polls an open one
-five times a second. The second is the maximum, so that the event loop is checked in time."""
+"""Two limits on the seconds between lease renewals. If the interval is at least `SELDOM`, the gRPC stream is closed
+between renewals, because gRPC polls an open stream five times a second. `LONGEST_PAUSE` is the maximum interval, so
+that the event loop is checked in time."""
 
 Connect = Callable[[int], grpc.Channel]
-"""Returns a channel to an endpoint. The argument counts attempts, so that each uses another one. Called in the
-thread."""
+"""A function that returns a channel to an etcd endpoint. Its argument counts the attempts, so that each attempt uses
+another endpoint. It is called in the renewal thread."""
 
 
 class Renewals:
-    """Renews a lease until it is closed, gone, or cannot be renewed in time. The last two are reported once.
+    """Renews an etcd lease from a thread until it is closed. If the lease is gone or cannot be renewed in time, that is
+    reported once and renewals stop.
 
-    The time counts from when a renewal was *requested*, so we give up no later than etcd does. One last attempt is made
-    after that, in case this process stalled and not etcd; writes in the meantime are fenced."""
+    The time counts from when a renewal was *requested*, so this class gives up no later than etcd does. One last
+    attempt is made after that, in case this process stalled and not etcd. That is safe, because etcd rejects a deposed
+    leader's writes."""
 
     def __init__(
         self, lease: int, ttl: float, asked: float, connect: Connect, method: str, lost: Callable[[], None]
@@ -103,7 +106,8 @@ class Renewals:
         return False
 
     def _ask(self, timeout: float) -> int | None:
-        """Return the seconds granted, 0 if the lease is gone, or None if there was no response."""
+        """Send one renewal request. Returns the seconds that etcd granted, 0 if the lease is gone, or None if there was
+        no response."""
         if self._channel is None:
             self._channel = self._connect(self._attempts)
             self._attempts += 1
@@ -135,9 +139,10 @@ class _Stream:
     def __init__(self, channel: grpc.Channel, method: str) -> None:
         self._questions: SimpleQueue[pb.LeaseKeepAliveRequest | None] = SimpleQueue()
         self._asked: SimpleQueue[bool] = SimpleQueue()
-        """True for each request whose response must be read, and False at the end."""
+        """A queue that tells the reader thread what to do: True for each request whose response must be read, and False
+        to stop."""
         self._answers: SimpleQueue[int | None] = SimpleQueue()
-        """The seconds granted, or None when the stream has ended."""
+        """A queue of etcd's responses: the seconds granted, or None when the stream has ended."""
         call = channel.stream_stream(
             method,
             request_serializer=pb.LeaseKeepAliveRequest.SerializeToString,

@@ -23,7 +23,7 @@ MAX_BYTES = 10 * 1024 * 1024 - 65_536
 
 ObjectKey = tuple[Kind, str]
 _FIRST_KINDS = frozenset({"cluster", "node", "service", "task", "network", "volume", "secret", "config"})
-"""The kinds that 0.2.0 knows."""
+"""The kinds of object that release 0.2.0 knows."""
 
 
 class CommitTooLarge(Invalid):
@@ -83,8 +83,8 @@ def check_distinct(changes: Sequence[Change]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class NameStep:
-    """One unique name in a commit: the id that must own it before, and the one that owns it afterwards ("" for
-    none)."""
+    """The change of one unique object name in a commit: the id of the object that must own the name before the commit,
+    and the id that owns it afterwards ("" for none)."""
 
     kind: Kind
     name: str
@@ -136,12 +136,13 @@ def stale(change: Change, found: int) -> StaleWrite:
     if not expected:
         return StaleWrite(f"{kind} {id} exists already", kind, id)
     verb = "removed" if isinstance(change, Delete) else "written"
-    text = f"{kind} {id} cannot be {verb}: it is at version {found} now and was read at {expected}"
+    text = f"{kind} {id} cannot be {verb}: it was read at version {expected}, but has since changed to version {found}"
     return StaleWrite(text, kind, id)
 
 
 def successor(prefix: bytes) -> bytes:
-    """Return the end of the range of keys that start with `prefix`, which must not end in 0xff."""
+    """Return the exclusive upper bound of the etcd key range that covers all keys starting with `prefix`. The prefix
+    must not end in 0xff."""
     return prefix[:-1] + bytes((prefix[-1] + 1,))
 
 

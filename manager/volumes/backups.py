@@ -29,7 +29,7 @@ from pyswarm.status.reasons import reason, with_backup_failure
 log = logging.getLogger(__name__)
 
 TURN = 30.0
-"""Seconds after which a running backup no longer counts against the limit of concurrent ones."""
+"""Seconds after which a running backup no longer counts against the limit on concurrent backups."""
 LOOKUP = 8.0
 """Seconds that a deploy waits to learn whether its new volumes already have backups."""
 
@@ -116,14 +116,16 @@ class BackupScheduler(ScheduledWork):
 
 
 def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
-    """Return the command that lists the volume's backups. Raises Invalid if it has no repository or secret."""
+    """Return the node command that lists the volume's backups. Raises Invalid if the volume has no backup repository or
+    its secret is missing."""
     backup = backup_of(view, volume, unseal)
     return ListBackups(name=backup.name, to=backup.to, secret=backup.secret)
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
-    """Fill the repository and its secret into a client's command about backups, replacing any that the client gave. By
-    default it goes to the volume's home, which is known to reach the repository."""
+    """Return a client's node command about backups with the volume's repository and secret filled in, replacing any
+    that the client gave. By default the command goes to the volume's home node, which is known to reach the
+    repository."""
     asked = read(VerifyBackup, command.args)  # its arguments cover both commands
     volume = view.by_name(Volume, asked.name)
     if volume is None:
@@ -149,8 +151,9 @@ async def notes_on_existing_backups(
             name, latest = volume.spec.name, choose_backup(backups, LATEST)
             made = f"{rfc3339(latest['time'])[:19]}Z"
             return (
-                f"volume {name} is new, but backups of that name exist, the latest from {made}. "
-                f"`pyswarm volume restore {name}` brings it back; `pyswarm volume backups {name}` lists them"
+                f"volume {name} is new, but backups of that name exist, the latest from {made}. `pyswarm "
+                f"volume restore {name}` restores the latest backup; `pyswarm volume backups {name}` lists "
+                "them"
             )
         return ""
 

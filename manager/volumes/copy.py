@@ -1,7 +1,8 @@
-"""Coordinates the copy of one volume between two agents, in passes over a direct connection between them.
+"""Coordinates the copy of one volume between two agents, in incremental transfers (passes) over a direct connection
+between them.
 
-If they cannot reach each other, this manager relays the data in chunks. It buffers only a few, so the slower end sets
-the pace."""
+If the agents cannot reach each other, this manager relays the data in chunks. It buffers only a few, so the slower end
+sets the pace."""
 
 from __future__ import annotations
 
@@ -40,7 +41,7 @@ from pyswarm.objects import Task, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
 REASON = 2.0
-"""Seconds to wait for the source of a broken pass to report the cause."""
+"""Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
 DEPTH = 16
 """Number of chunks (of 256 KiB) buffered."""
 _LOGIN = re.compile(
@@ -54,7 +55,8 @@ Locks = defaultdict[str, asyncio.Lock]
 
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
-    """Return the record for the data that a node had of a volume before another copy replaced it."""
+    """Return the record of a new volume that preserves a node's previous data of `volume`, after another copy has
+    replaced that data."""
     stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
     return Volume(
         id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
@@ -70,13 +72,13 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     backup = volume.spec.backup
     secret = backup_secret(view, volume)
     if backup is None or secret is None:
-        named = f": there is no secret {backup.secret}" if backup is not None else ""
+        named = f": its backup secret {backup.secret} does not exist" if backup is not None else ""
         raise Invalid(f"volume {volume.spec.name} has no backups{named}")
     text = unseal(secret.spec.data).decode(errors="replace")
     if STACK_LABEL in secret.spec.labels and (name := beyond_logins(text)):
         raise Invalid(
-            f"{name} is not allowed in a backup secret that belongs to a stack, because the stack's operators "
-            "can change it: use a secret made with `pyswarm secret create`"
+            f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
+            "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
         )
     return BackUpVolume(
         name=volume.spec.name,
@@ -88,7 +90,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
 
 
 def beyond_logins(secret: str) -> str:
-    """Return the first variable in a backup's secret that could name a program or file on the node, or ""."""
+    """Return the first variable in a backup secret that is more than a credential, because it could name a program or
+    file on the node. Returns "" if there is none."""
     names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
@@ -109,7 +112,7 @@ def is_current(view: View, node_id: str) -> bool:
 
 
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
-    """Return the transfer of a volume from its home to another node."""
+    """Return a `Copy` that transfers the volume from its home node to the node `target`."""
     blocks = is_current(view, volume.node_id) and is_current(view, target)
     return Copy(broker, volume.spec.name, volume.node_id, target, data_path_of(view, target), blocks=blocks)
 
@@ -120,7 +123,8 @@ class Copy:
     def __init__(
         self, broker: LogBroker, name: str, source: str, target: str, at: str = "", *, blocks: bool = False
     ) -> None:
-        """`at` is the target's address for the source. `blocks` is whether both can transfer changed blocks."""
+        """`at` is the address at which the source node reaches the target node. `blocks` is whether both nodes can
+        transfer only the changed blocks of large files."""
         self._blocks = blocks
         self.name = name
         self._at = at
@@ -129,11 +133,11 @@ class Copy:
         self._target = target
 
     async def bring(self, number: str, since: str = "") -> str:
-        """Run one incremental transfer (a pass) with the id `number`, which sends the changes since the pass `since`.
-        Return the id used.
+        """Run one incremental transfer (a pass) with the id `number`, which sends the changes since the earlier pass
+        `since`. Returns the id that was used.
 
-        Falls back to a full pass if either end does not know `since`. Raises Unavailable if an end is lost, and
-        otherwise the error that the end reported."""
+        Falls back to a full transfer if either node does not know `since`. Raises Unavailable if the connection to a
+        node is lost, and otherwise the error that the node reported."""
         try:
             await self._bring(number, since)
         except Conflict:
@@ -145,7 +149,8 @@ class Copy:
         return number
 
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
-        """Send a final pass from a snapshot of the volume in use. Its containers are frozen for the snapshot."""
+        """Run the last incremental transfer from a snapshot of the volume while it is in use. The volume's containers
+        are paused while the snapshot is taken."""
         await self._bring(number, since, freeze_hooks_of(spec))
         return await self._checked(number)
 
@@ -158,7 +163,7 @@ class Copy:
         if not await self._alike(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
                 "the copy differs from the volume, because a process outside pyswarm's containers wrote to "
-                "it: stop that process"
+                "the volume during the transfer: stop that process"
             )
         return number
 
@@ -198,14 +203,15 @@ class Copy:
                 await taking
 
     async def prepare(self, task: Task) -> None:
-        """Make the target fetch the task's image, so that the replacement task need not wait for it."""
+        """Make the target node fetch the task's image, so that the replacement task need not wait for it."""
         spec = task.spec.container
         asked = EnsureImage(reference=spec.image, policy=task.spec.pull_policy, auth=task.spec.registry_auth)
         await ask_node(self._broker, self._target, asked)
 
     async def complete(self, *, links: bool = True) -> bool:
-        """Return whether both ends have the same files. Pass `links=False` for a copy that is based on an earlier one:
-        it shares files with that copy through hard links, so link counts differ."""
+        """Return whether the source and target nodes have the same files in the volume. Pass `links=False` if the
+        target's copy is based on an earlier copy: the two share files through hard links, so link counts differ from
+        the source's."""
         return await self._alike(DigestVolume(name=self.name, links=links), links=links)
 
     async def _alike(self, of_source: DigestVolume, *, links: bool) -> bool:
@@ -216,9 +222,10 @@ class Copy:
         return ours == theirs
 
     async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Swap the copy into place on the target. `copied` is its snapshot time if it remains a replica.
+        """Make the received copy the volume's data on the target node. `copied` is the copy's snapshot time, if it is
+        to remain a replica.
 
-        Returns the name of the volume in which the target's previous data was kept, or ""."""
+        Returns the name of the volume in which the target's previous data was preserved, or ""."""
         asked = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
         return (await ask_node(self._broker, self._target, asked)).get("kept", "")  # older agents omit it
 
@@ -233,16 +240,17 @@ class Copy:
         await ask_node(self._broker, self.source, RemoveVolume(name=self.name, force=True, moved=True))
 
     async def discard(self) -> None:
-        """Remove what the target has received so far, and the source's records of the passes sent."""
+        """Remove the data that the target node has received so far, and the source node's records of its transfers."""
         for node in (self._target, self.source):
             await ask_node(self._broker, node, DiscardVolume(name=self.name))
 
     async def discard_incoming(self) -> None:
-        """Remove what the target has received since its last complete replica."""
+        """Remove the data that the target node has received since its last complete replica."""
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
     async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> str:
-        """Make the target fetch a backup, and return its series."""
+        """Make the target node download a backup of the volume. Returns the id of the backup series that it belongs
+        to."""
         restored = await ask_node(
             self._broker,
             self._target,
@@ -273,7 +281,7 @@ async def first_data(conversation: Conversation) -> bytes:
     async for answer in conversation.answers():
         if answer.reply is not None and not _final(answer.reply) and answer.reply.kind == "data":
             return answer.reply.data
-    raise Unavailable(f"node {conversation.node_id} broke off")
+    raise Unavailable(f"the connection to node {conversation.node_id} broke off before it sent any data")
 
 
 async def _pass_on(sending: Conversation, receiving: Conversation) -> None:
@@ -284,14 +292,14 @@ async def _pass_on(sending: Conversation, receiving: Conversation) -> None:
         elif reply is not None and _final(reply):
             await receiving.send(AnswerInput(command=NodeCommand(eof=True)))
             return
-    raise Unavailable(f"node {sending.node_id} broke off")
+    raise Unavailable(f"the connection to node {sending.node_id} broke off during the volume transfer")
 
 
 async def result_of(conversation: Conversation) -> Any:
     async for answer in conversation.answers():
         if answer.reply is not None and _final(answer.reply):
             return json.loads(answer.reply.text)
-    raise Unavailable(f"node {conversation.node_id} broke off")
+    raise Unavailable(f"the connection to node {conversation.node_id} broke off before its command finished")
 
 
 def _final(reply: NodeReply) -> bool:

@@ -39,11 +39,12 @@ class Replicated:
     copy: VolumeCopy
     """The record of the new replica, the same for each volume."""
     kept: Mapping[str, str]
-    """By volume: the name under which the target kept its own previous data, or ""."""
+    """For each volume, the name under which the target node preserved its own previous data, or ""."""
 
 
 class GroupCopy:
-    """Replicates a group: live passes of each volume, one snapshot of all, its transfer, and one swap on the target."""
+    """Replicates the volumes of a consistency group to one node. It first copies each volume while in use, then takes
+    one snapshot of all of them, transfers the remaining changes, and activates all replicas together on the target."""
 
     def __init__(self, view: View, broker: LogBroker, due: Due) -> None:
         self._broker = broker
@@ -83,7 +84,8 @@ class GroupCopy:
         return known
 
     async def _snapshot(self, number: str, known: Mapping[str, str]) -> float:
-        """Transfer the remaining changes from one snapshot, and return the duration of the freeze in seconds."""
+        """Take one snapshot of all volumes and transfer the changes that remain. Returns the seconds for which
+        containers were paused."""
         if not self._source_is_current:  # an older agent freezes for only one volume at a time
             for name, copy in self._copies.items():
                 await copy.finish(number, known[name], self._volumes[name].spec)

@@ -1,7 +1,7 @@
 """Carries out volume moves: the leader directs the two agents to copy the data, and records their progress.
 
 `manager.orchestrator.volume_migration` decides the next phase. A newly elected leader resumes every move in the volume
-records, and repeats any interrupted pass."""
+records, and repeats any interrupted transfer."""
 
 from __future__ import annotations
 
@@ -29,14 +29,15 @@ from pyswarm.status.backups import LATEST, choose_group
 log = logging.getLogger(__name__)
 
 SHORT = 1.0
-"""Seconds. After a transfer this short, few changes remain, so the services are stopped for the final one."""
+"""If an incremental transfer takes at most this many seconds, few changes remain, so the services are stopped for the
+final transfer."""
 MOST_PASSES = 5
 REPOSITORY_WAIT = 30.0
 """Seconds that a restore waits for a backup to the same repository."""
 CLEANUP_WAIT = 60.0
 """Seconds that the cleanup after a move may hold up the volume's next move or replica."""
 RETRY = 2.0
-"""Seconds before an interrupted pass is retried."""
+"""Seconds before an interrupted volume transfer is retried."""
 
 
 @dataclass(eq=False)
@@ -78,8 +79,8 @@ class VolumeMover(VolumeWork):
         self._clearing.start(self._clean_up(volume, to, arrived=arrived))
 
     async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Clean up under the volume's lock: a drain starts the next move immediately, and its files must not be
-        deleted."""
+        """Remove the data that a volume move has left behind. This holds the volume's lock, because a drain may start
+        the next move immediately, and that move's files must not be deleted."""
         copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
         async with self._locks[volume.id]:
             if arrived and volume.spec.copies > 1:
@@ -118,8 +119,9 @@ class VolumeMover(VolumeWork):
 
     @contextlib.asynccontextmanager
     async def _reading(self, volume: Volume) -> AsyncGenerator[None]:
-        """Keep the volume's repository from being pruned during a restore, but do not wait long for a backup that holds
-        it. A restore is exempt from the concurrency limit, so that a hung one cannot block moves."""
+        """Lock the volume's backup repository during a restore, so that it is not pruned meanwhile. If a running backup
+        holds the lock for long, continue without it. A restore is exempt from the concurrency limit, so that a hung
+        restore cannot block moves."""
         lock = self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
         held = await within(REPOSITORY_WAIT, lock.acquire())
         try:
@@ -165,13 +167,15 @@ class VolumeMover(VolumeWork):
         return replace(move, phase="finished", known=known)
 
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
-        """Fetch the backup next to the volume, unless this move already did, and return its series."""
+        """Download the backup to the target node without replacing the volume yet, unless this restore already did.
+        Returns the id of the backup's series."""
         arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
-        """Return the id of this volume's backup from the time that its group is restored to; "" for a single volume.
-        All members choose the same time, because none is backed up during the restore."""
+        """Return the id of this volume's backup from the point in time that its consistency group is restored to, or ""
+        if the volume is restored alone. All volumes of the group choose the same time, because none is backed up during
+        the restore."""
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
@@ -191,8 +195,8 @@ class VolumeMover(VolumeWork):
             known = await copy.bring(self._ids.new_id())
             if not await copy.complete():
                 raise Conflict(
-                    "the copy differs from the volume, because a process is still writing to it: stop that "
-                    "process and try again"
+                    "the copy differs from the volume, because a process is still writing to the volume: "
+                    "stop that process and try again"
                 )
         return known
 

@@ -24,8 +24,8 @@ SOON = 3.0
 """Seconds before the next attempt when the home node has not created the volume yet."""
 BACKOFF = 3
 MOST_BACKOFF = 900.0
-"""A failed attempt is followed by a pause BACKOFF times as long, up to these seconds, so that a copy that cannot
-succeed does not keep its service frozen or its disks busy."""
+"""The longest wait, in seconds, after a failed replication. The wait is BACKOFF times the duration of the failed
+attempt, so that a copy that cannot succeed does not keep its service paused or its disks busy."""
 
 
 @dataclass(eq=False)

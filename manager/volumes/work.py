@@ -26,7 +26,8 @@ AT_ONCE = 2
 
 @dataclass(eq=False)
 class VolumeWork:
-    """Work on volumes that runs while this manager is the leader."""
+    """Base class for the background work on volumes (moves, replication, backups) that runs while this manager is the
+    leader."""
 
     _controller: Controller
     _broker: LogBroker
@@ -68,7 +69,8 @@ class VolumeWork:
 
 @dataclass(eq=False)
 class ScheduledWork(VolumeWork, ABC):
-    """Periodic work on volumes. It is cancelled for a volume that begins to move, which `VolumeMover` handles."""
+    """Base class for periodic work on volumes (replication and backups). The work on a volume is cancelled when the
+    volume begins to move; `VolumeMover` then takes over."""
 
     async def run(self) -> None:
         """Find the volume operations that are due, and run them."""
@@ -102,8 +104,9 @@ class ScheduledWork(VolumeWork, ABC):
         node_id: str = "",
         kept: Mapping[str, str] | None = None,
     ) -> None:
-        """Update the volumes' records in one transaction, skipping any whose home has changed. `kept` gives, by volume,
-        the name under which the node kept its previous data as a separate volume."""
+        """Apply `change` to the volumes' records in one transaction, skipping any volume whose home node has changed.
+        `kept` gives, for each volume, the name under which the node preserved its previous data as a separate
+        volume."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

@@ -38,7 +38,7 @@ class Empty(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SpecBox(Message):
-    """Exactly one spec."""
+    """An envelope that holds exactly one spec: only the field for its kind is set."""
 
     service: ServiceSpec | None = None
     network: NetworkSpec | None = None
@@ -51,7 +51,7 @@ class SpecBox(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ObjectBox(Message):
-    """Exactly one object."""
+    """An envelope that holds exactly one object: only the field for its kind is set."""
 
     service: Service | None = None
     task: Task | None = None
@@ -75,13 +75,13 @@ class Filter(Message):
 class ListRequest(Message):
     kind: str
     filters: tuple[Filter, ...] = ()
-    """The keys are id, name, label, and Docker's for the kind: mode, role, node, service, desired-state, driver,
-    dangling, scope, type, membership, ..."""
+    """The filters to apply. Their keys are id, name, label, and those that Docker supports for the kind: mode, role,
+    node, service, desired-state, driver, dangling, scope, type, membership, ..."""
     after: str | None = None
     """`ListResponse.next` of the previous page, or "" for the first page. None requests everything at once, which fails
     if it exceeds the message size limit."""
     counted: bool = False
-    """For services: also return `ListResponse.counts`."""
+    """For services: also return each service's task counts, in `ListResponse.counts`."""
     by_stack: bool = False
     """For services: return `ListResponse.stacks` instead of the objects. Older managers ignore this."""
 
@@ -114,7 +114,7 @@ class ListResponse(Message):
     configs: tuple[Config, ...] = ()
     revision: int = 0
     next: str = ""
-    """Where the next page begins; "" at the end."""
+    """The cursor to pass as `ListRequest.after` for the next page, or "" on the last page."""
     counts: tuple[TaskCounts, ...] = ()
     """The counts for each of `services`, if requested. A 0.1 manager sends none."""
     stacks: tuple[StackSize, ...] = ()
@@ -124,8 +124,8 @@ class ListResponse(Message):
 class GetRequest(Message):
     kind: str
     ref: str
-    """An id, a name or a unique id prefix, tried in that order as in Docker; `self` is the manager's own node. No match
-    raises NotFound, and several raise Conflict."""
+    """The object's id, name or unique id prefix, tried in that order as in Docker; `self` is the manager's own node. No
+    match raises NotFound, and several matches raise Conflict."""
     last_run: bool = False
     """For a standalone container: also return its latest task, if any. Older managers omit it."""
 
@@ -134,7 +134,8 @@ class GetRequest(Message):
 class CreateRequest(Message):
     spec: SpecBox
     idempotency_key: str = ""
-    """Chosen by the client. Repeating a create with the same key returns the object from the first call."""
+    """A unique key that the client chooses. Repeating a create with the same key returns the object from the first
+    call."""
     resolve_image: str = "always"
     """For services: when to pin the image to its digest (always, changed or never)."""
 
@@ -157,13 +158,14 @@ class UpdateRequest(Message):
     snapshot: str = ""
     """For volumes: restore this backup (or `latest`) on `node`, or on the home node if that is ""."""
     only: bool = False
-    """Volumes: restore only this one, not the others of its consistency group."""
+    """For a volume restore: restore only this volume, not the others of its consistency group."""
     force: bool = False
     """Services: replace tasks even if nothing changed."""
     resolve_image: str = "always"
-    """As in CreateRequest."""
+    """For services: when to pin the image to its digest (always, changed or never)."""
     previous_login: bool = False
-    """For services: a spec without registry credentials gets those of the previous spec instead of the current one."""
+    """For services: if the new spec has no registry credentials, use those of the service's previous spec instead of
+    its current spec."""
     promote: bool = False
     """For services: end the canary phase and continue the update. `spec` is ignored."""
 
@@ -219,7 +221,7 @@ class JoinTokensResponse(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeployRequest(Message):
-    """A whole stack in one transaction: nothing changes unless all of it is valid."""
+    """Deploys a whole stack in one transaction: nothing changes unless all of it is valid."""
 
     stack: str
     services: tuple[ServiceSpec, ...] = ()
@@ -228,7 +230,7 @@ class DeployRequest(Message):
     secrets: tuple[SecretSpec, ...] = ()
     configs: tuple[ConfigSpec, ...] = ()
     prune: bool = False
-    """Remove the stack's services, networks, secrets and configs that are not named here."""
+    """Remove the stack's services, networks, secrets and configs that are not in this request."""
     dry_run: bool = False
     """Validate the request and report what would change, without changing anything."""
     resolve_image: str = "always"
@@ -245,7 +247,7 @@ class DeployAction(Message):
     id: str = ""
     action: Literal["create", "update", "unchanged", "remove"] = "create"
     image: str = ""
-    """For a service: its image as the deploy pinned it."""
+    """For a service: its image, with the digest that the deploy pinned it to."""
     retry: bool = False
     """For a service: its spec is unchanged, and the deploy retries its failed tasks."""
 
@@ -256,9 +258,11 @@ class DeployResponse(Message):
     warnings: tuple[str, ...] = ()
     revision: int = 0
     stack_revision: StackRevision | None = None
-    """The revision that the request made or repeats. A deploy's dry run has none."""
+    """The entry in the stack's history that this request created, or the existing entry if it changed nothing. A dry
+    run of a deploy has none."""
     keeps_revisions: bool = False
-    """False from managers before 0.3.0, which ignore `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
+    """Whether the manager keeps a history of stack revisions. It is false for managers before 0.3.0, which ignore
+    `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -269,11 +273,12 @@ class RemoveStackRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventsRequest(Message):
     filters: tuple[Filter, ...] = ()
-    """The key `type` (service, node, ...), and the filters of lists."""
+    """The filters to apply. Their keys are `type` (service, node, ...) and the keys that `ListRequest.filters`
+    supports."""
     after: int = 0
     """Also send the retained events after this revision; 0 sends only new events."""
     snapshot: bool = False
-    """First an `exists` event for every matching object, then one of type `synced`."""
+    """Start by sending an `exists` event for every matching object, followed by one `synced` event."""
     brief: bool = False
     """A compact form for clients that watch thousands of objects. Tasks omit the `spec` and labels that equal their
     service's, configs omit their data, and existing objects come in batches (`EventMessage.found`). Older managers
@@ -291,7 +296,7 @@ class EventMessage(Message):
     id: str = ""
     name: str = ""
     object: ObjectBox = field(default_factory=ObjectBox)
-    """The new value or, for a removal, the last value. The data of secrets is blank."""
+    """The changed object's new value or, for a removal, its last value. The data of secrets is blank."""
     by: str = ""
     """Who made the change: a user's name, an account on a manager's machine such as `root`, or a context's name. "" for
     changes that the managers make themselves."""

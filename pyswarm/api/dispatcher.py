@@ -25,12 +25,13 @@ from pyswarm.transport.message import Message, dataclass
 class SessionRequest(Message):
     description: NodeDescription
     session_id: str = ""
-    """The previous session, when reconnecting."""
+    """The id of the agent's previous session, if it is reconnecting."""
     data_path_addr: str = ""
     addr: str = ""
     """Advertised address of the node."""
     join_addr: str = ""
-    """If this node is a manager, the host:port at which machines join; `api_addr` is that of its API."""
+    """If this node is a manager: the host:port at which new nodes join through it. (`api_addr` is the host:port of its
+    API.)"""
     api_addr: str = ""
     going_down: bool = False
     """Whether the node's machine is shutting down, so that its tasks must move elsewhere."""
@@ -47,9 +48,10 @@ class SessionMessage(Message):
     heartbeat_period: float = 1.0
     data_path_port: int = 4789
     takes_descriptions: bool = False
-    """Whether this manager reads `UpdateStatusRequest.description`. Those of 0.2.0 need a new session instead."""
+    """Whether this manager reads `UpdateStatusRequest.description`. A 0.2.0 manager does not, so an agent must open a
+    new session to report a changed node description."""
     root_ca: str = ""
-    """PEM of the roots to trust from now on; "" leaves them as they are."""
+    """The root CAs (PEM) that the node must trust from now on; "" leaves them unchanged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,7 +78,7 @@ class MachineStats(Message):
     """The resource usage of a node's whole machine."""
 
     cpu_share: float = 0.0
-    """From 0 (idle) to 1 (all cores busy)."""
+    """The machine's CPU usage, from 0 (idle) to 1 (all cores busy)."""
     memory: int = 0
     """Bytes in use, not counting caches that can be dropped."""
     disk: int = 0
@@ -90,7 +92,8 @@ class UpdateStatusRequest(Message):
     updates: tuple[TaskStatusUpdate, ...] = ()
     stats: tuple[ContainerStats, ...] = ()
     applied: int = 0
-    """The last `Assignments.acknowledge` number whose tables the node has applied."""
+    """Confirms that the node has applied its network tables, up to the update that carried this
+    `Assignments.acknowledge` number."""
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
     machine: MachineStats | None = None
@@ -104,7 +107,8 @@ class ListenRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand(Message):
-    """A manager's request for a stream from this node. The agent responds by opening `Answer` with the id."""
+    """A manager's request that this node's agent open a stream for logs, exec or a command. The agent responds by
+    calling `Answer` with the request's id."""
 
     id: str
     logs: LogsRequest | None = None
@@ -114,7 +118,8 @@ class Demand(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerMessage(Message):
-    """The agent's side of a requested stream. The first message carries only the id."""
+    """A message from the agent on a stream that a manager requested (see `Demand`). The first message carries only the
+    request's id."""
 
     demand_id: str = ""
     log: LogMessage | None = None
@@ -124,7 +129,7 @@ class AnswerMessage(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerInput(Message):
-    """The manager's side of a requested stream: input for an exec or a command."""
+    """A message from the manager on a stream that it requested (see `Demand`): input for an exec or a node command."""
 
     exec: ExecInputMessage | None = None
     command: NodeCommand | None = None
@@ -140,7 +145,8 @@ class FetchImageRequest(Message):
     have: tuple[str, ...] = ()
     """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes."""
     token: str = ""
-    """If set, the node accepts a direct connection from a node that names this token."""
+    """If set, the requesting node accepts the image over a direct connection from another node that presents this
+    token."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

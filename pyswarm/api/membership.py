@@ -1,4 +1,5 @@
-"""Messages for joining as a node or a manager: those of the CA, of Raft, and of a manager's keys."""
+"""Messages for joining the cluster as a node or a manager: certificate requests, Raft membership, and the managers'
+encryption keys."""
 
 from __future__ import annotations
 
@@ -8,7 +9,8 @@ from pyswarm.transport.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RootCAResponse(Message):
     cert: str
-    """PEM bundle; the caller compares its digest with the token's before it sends the token."""
+    """The root CAs as a PEM bundle. The caller compares its digest with the one in the join token before it sends the
+    token."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,14 +20,15 @@ class IssueRequest(Message):
     availability: str = "active"
     addr: str = ""
     etcd_version: str = ""
-    """Version of the installed etcd, if any. It determines whether the node can be a manager in this cluster."""
+    """The version of the etcd installed on the node, if any. It determines whether the node can be a manager in this
+    cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IssueResponse(Message):
     node_id: str
     cert: str
-    """PEM chain for the CSR's key."""
+    """The issued certificate chain (PEM) for the key in the certificate signing request."""
     role: str
     managers: tuple[str, ...] = ()
     cluster_id: str = ""
@@ -43,11 +46,11 @@ class JoinRaftRequest(Message):
 
     peer_url: str
     member_id: str = ""
-    """The id (hexadecimal) of the member whose data it has, or "" if it has none."""
+    """The id (hexadecimal) of the etcd member whose data the joining manager has on disk, or "" if it has none."""
     join_addr: str = ""
-    """host:port at which machines join through it."""
+    """The host:port at which new nodes can join through this manager."""
     api_addr: str = ""
-    """host:port of its API, for agents and other managers."""
+    """The host:port of this manager's API, for agents and other managers."""
     etcd_version: str = ""
 
 

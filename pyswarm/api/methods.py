@@ -94,9 +94,9 @@ from pyswarm.objects import (
 )
 
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
-"""anyone: no certificate is needed (the join listener). worker: any node of the cluster, acting only for itself.
-manager: a manager node. admin: a member of the local socket's group, or a context's client certificate. user: a user in
-the cluster record, whose permissions `manager.control.auth.rbac` defines."""
+"""Who may call a gRPC method. `anyone`: no certificate is needed (the join listener). `worker`: any node of the
+cluster, acting only for itself. `manager`: a manager node. `admin`: a member of the local socket's group, or a
+context's client certificate. `user`: a registered user, whose permissions `manager.control.auth.rbac` defines."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -63,10 +63,12 @@ def read(request: type[Ask], arguments: str) -> Ask:
     values: dict[str, Any] = {name: given[name] for name in kinds if given.get(name) is not None}
     for each in own_fields(request):
         if _default(each) is MISSING and values.get(each.name) in (None, ""):
-            raise Invalid(f"{request.verb}: the command needs {each.name!r}")
+            raise Invalid(f"{request.verb}: the command needs the argument {each.name!r}")
     for name, value in values.items():
         if not isinstance(value, kinds[name]):
-            raise Invalid(f"{request.verb}: {name} cannot be {value!r}")
+            raise Invalid(
+                f"{request.verb}: the argument {name} cannot be {value!r}, which has the wrong type"
+            )
     made = {name: tuple(value) if isinstance(value, list) else value for name, value in values.items()}
     return cast("Any", request)(**made)
 
@@ -120,7 +122,8 @@ class PullImage(NodeRequest[Pulled]):
     verb = "image.pull"
     reference: str
     auth: str = ""
-    """Credentials as in X-Registry-Auth. The same holds for `auth` in the other commands."""
+    """Registry credentials, encoded as in Docker's X-Registry-Auth header. The `auth` field of the other commands has
+    the same form."""
     platform: str = ""
     bars: bool = False
     """Report progress with byte counts."""
@@ -172,7 +175,7 @@ class PruneImages(NodeRequest[Pruned]):
     keep: tuple[str, ...] = ()
     """References of images to keep."""
     steps: str = ""
-    """Prune only the intermediate images of builds: the `old` ones, or `all`. Agents of 0.1.0 ignore this."""
+    """Prune only the intermediate images of builds: either the `old` ones or `all`. Agents of 0.1.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -185,11 +188,12 @@ class ImageHistory(NodeRequest[Sequence[Struct]]):
 
 class Resolved(TypedDict):
     pinned: str
-    """`name:tag@sha256:...`"""
+    """The image reference with its digest: `name:tag@sha256:...`."""
     digest: str
     created: float
     platforms: NotRequired[list[str]]
-    """`os/architecture` of the nodes that can run the image; empty if unknown. Absent before 0.3.0, as is `warning`."""
+    """The platforms (`os/architecture`) that can run the image; empty if unknown. Agents before 0.3.0 send neither this
+    nor `warning`."""
     warning: NotRequired[str]
 
 
@@ -199,7 +203,7 @@ class ResolveImage(NodeRequest[Resolved]):
     reference: str
     auth: str = ""
     built: bool = False
-    """Resolve it only if it was built in the cluster; `created` is then its build time."""
+    """Resolve the image only if it was built in the cluster. The result's `created` is then its build time."""
 
 
 class Identified(TypedDict):
@@ -287,35 +291,38 @@ class BuildImage(NodeRequest[Identified]):
     cache_to: tuple[str, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     network: str = ""
-    """"", `host` or `default` for the node's network; `none`; or `container:` and the id of a task on the node, to
-    share its network."""
+    """The network of the build steps: "", `host` or `default` for the node's network; `none`; or `container:` and the
+    id of a task on the node, to share that task's network."""
     extra_hosts: tuple[str, ...] = ()
-    """`name:address` or `name=address`."""
+    """Additional /etc/hosts entries, each as `name:address` or `name=address`."""
     secrets: tuple[BuildSecret, ...] = ()
     ssh: tuple[str, ...] = ()
-    """`default` or `id=path`."""
+    """SSH agent sockets or keys for `RUN --mount=type=ssh`, each as `default` or `id=path`."""
     additional_contexts: Mapping[str, str] = field(default_factory=dict[str, str])
     platforms: tuple[str, ...] = ()
     no_cache: bool = False
     pull: bool = False
     shm_size: int = 0
     ulimits: tuple[str, ...] = ()
-    """`name=soft:hard`."""
+    """The ulimits of the build steps, each as `name=soft:hard`."""
     privileged: bool = False
     auths: Mapping[str, str] = field(default_factory=dict[str, str])
     """Logins for the registries of base images."""
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
     """Resource limits of the build steps' containers, under buildah's option names."""
     mark_errors: bool = False
-    """Prefix the steps' standard error output with RED."""
+    """Prefix the build steps' standard error output with the marker `RED`, so that the client can tell it from standard
+    output."""
     mirror: str = ""
-    """With the context "-": instead of an archive, the dialogue of `pyswarm.images.context_listing` follows, and
-    updates the node's copy of the context that has this name. Nodes before 0.3.0 refuse this argument."""
+    """The name of a cached copy of the build context on the node. With the context "-", the client then updates that
+    copy through the protocol in `pyswarm.images.context_listing`, instead of sending an archive. Nodes before 0.3.0
+    refuse this argument."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildInSandbox(BuildImage):
-    """Build an image without access to the node. The leader turns the builds of limited users into this."""
+    """Build an image in a sandbox that has no access to the node. The leader converts the builds of users who are not
+    administrators into this command."""
 
     verb = "image.build_in_sandbox"
     owner: str
@@ -334,13 +341,15 @@ class CopyImage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendImage(NodeRequest[Nothing]):
-    """Send an image straight to another node, after a line of progress, or else as CopyImage does. Since 0.3.0."""
+    """Send an image directly to another node, and report the start with one progress line. If that node cannot be
+    reached, stream the image back as `CopyImage` does. Since 0.3.0."""
 
     verb = "image.send"
     reference: str
     have: tuple[str, ...] = ()
     to: str = ""
-    """The id of the node, which listens `at` this address and port for this `token`."""
+    """The id of the receiving node. It listens on the address and port in `at`, for a connection that presents
+    `token`."""
     at: str = ""
     token: str = ""
     arriving: bool = False
@@ -418,7 +427,8 @@ class RemoveVolume(NodeRequest[Struct]):
     name: str
     force: bool = False
     moved: bool = False
-    """The volume has moved to another node, and no user asked for its removal: it goes to the trash."""
+    """Whether the volume is being removed because it has moved to another node, and not because a user asked. Its data
+    then goes to the trash."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -427,19 +437,20 @@ class PruneVolumes(NodeRequest[Pruned]):
     all: bool = False
     keep: tuple[str, ...] = ()
     only: tuple[str, ...] = ()
-    """If not empty, no other volume is deleted."""
+    """If not empty, prune only the volumes with these names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListTrash(NodeRequest[list[Struct]]):
-    """List the volumes in the node's trash: `id`, `name`, `origin`, `reason`, `size`, `trashed`."""
+    """List the removed volumes in the node's trash. Each entry has `id`, `name`, `origin`, `reason`, `size` and
+    `trashed`."""
 
     verb = "trash.ls"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreTrash(NodeRequest[Nothing]):
-    """Turn an entry of the trash into the named volume `name`."""
+    """Restore a removed volume from the node's trash, as the named volume `name`."""
 
     verb = "trash.restore"
     id: str
@@ -453,12 +464,13 @@ class DeleteTrash(NodeRequest[Nothing]):
 
 
 Still = Mapping[str, Sequence[str]]
-"""The commands to run `before` and `after` the moment at which writes to a volume are frozen."""
+"""The hook commands to run `before` and `after` a volume's containers are paused for a snapshot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendVolume(NodeRequest[Nothing]):
-    """Send copy pass `number` of a volume, with the changes since the pass `since`.
+    """Send one incremental transfer (a pass) of a volume. `number` is its id, and it contains the changes since the
+    earlier pass `since`.
 
     The data comes in chunks, each with the name of the part that it belongs to."""
 
@@ -467,47 +479,50 @@ class SendVolume(NodeRequest[Nothing]):
     number: str
     since: str = ""
     still: Mapping[str, Sequence[str]] | None = None
-    """If set, send a point-in-time copy of the volume even though it is in use."""
+    """If set, pause the volume's containers briefly to send a point-in-time copy even though it is in use. The value
+    has the hook commands to run before and after the pause."""
     to: str = ""
     """The receiving node."""
     at: str = ""
-    """The address at which that node listens. If it is unreachable, the chunks are returned instead."""
+    """The address at which the receiving node listens. If it is unreachable, the chunks are returned to the caller
+    instead."""
     blocks: bool = False
     """Send large files as their changed blocks. Both agents must be 0.3.0 or later."""
     staged: bool = False
-    """Send the pass that `SnapshotVolumes` has staged under this number."""
+    """Send the snapshot that `SnapshotVolumes` has prepared under this `number`, instead of the live volume."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SnapshotVolumes(NodeRequest[Nothing]):
-    """Stage the pass `number` of several volumes during one freeze. The agent then sends one piece of data, the seconds
-    of the freeze, and keeps the passes until the input ends or the connection is lost."""
+    """Take a snapshot of several volumes while their containers are paused once, and keep it as the transfer `number`
+    for `SendVolume`. The agent then sends one data message with the seconds of the pause. It keeps the snapshots until
+    the input ends or the connection is lost."""
 
     verb = "volume.snapshot"
     number: str
     since: Mapping[str, str]
-    """Each volume's previous pass, by name."""
+    """The id of each volume's previous transfer, by volume name."""
     hooks: Mapping[str, Still]
     blocks: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReceiveVolume(NodeRequest[Nothing]):
-    """Receive the chunks from `SendVolume`, which follow."""
+    """Receive a volume transfer: the chunks that `SendVolume` produces follow this command."""
 
     verb = "volume.receive"
     name: str
     number: str
     since: str = ""
     source: str = ""
-    """The sending node, which may also deliver the pass directly."""
+    """The id of the sending node, which may also deliver the data over a direct connection."""
     blocks: bool = False
-    """As in `SendVolume`."""
+    """Whether large files arrive as their changed blocks (see `SendVolume.blocks`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasureVolume(NodeRequest[int]):
-    """The bytes that a volume takes on the node's disk."""
+    """Return the number of bytes that a volume takes on the node's disk."""
 
     verb = "volume.measure"
     name: str
@@ -515,7 +530,7 @@ class MeasureVolume(NodeRequest[int]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MakeSpace(NodeRequest[Nothing]):
-    """Fail unless a whole copy of a volume fits on the node."""
+    """Check that the node has enough free disk space for a whole copy of a volume, and fail if not."""
 
     verb = "volume.space"
     name: str
@@ -531,16 +546,16 @@ class DigestVolume(NodeRequest[Digest]):
     verb = "volume.digest"
     name: str
     arriving: bool = False
-    """Digest the incoming copy instead of the volume."""
+    """Compute the digest of the copy that is being received, instead of the volume."""
     links: bool = True
     """Include each file's hard link count."""
     of: str = ""
-    """Digest the data that this pass sent."""
+    """If set, compute the digest of the data as it was sent in the transfer with this id."""
 
 
 class Settled(TypedDict):
     kept: str
-    """Name of the volume that preserves the previous contents."""
+    """The name of the volume in which the node preserved the previous contents, or ""."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -551,16 +566,17 @@ class SettleVolume(NodeRequest[Settled]):
     name: str
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     copied: float = 0.0
-    """If set, the volume remains a replica, reflecting this point in time."""
+    """If set, the volume remains a replica, and this is the Unix time of the snapshot that it holds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleVolumes(NodeRequest[Mapping[str, str]]):
-    """`SettleVolume` for the replicas of a consistency group: all or none. Answers with `kept` by volume."""
+    """Replace several volumes of a consistency group with their received copies, all or none (see `SettleVolume`).
+    Returns, for each volume, the name under which its previous contents were preserved."""
 
     verb = "volume.settle-group"
     labels: Mapping[str, Mapping[str, str]]
-    """By volume."""
+    """The labels of each volume, by volume name."""
     copied: float
 
 
@@ -572,8 +588,8 @@ class SaveVolume(NodeRequest[Nothing]):
     name: str
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     others: Mapping[str, Still] = field(default_factory=dict[str, Still])
-    """Volumes whose archives of the same moment follow. Each piece has the name of its volume; agents before 0.3.0
-    name none and send only the first archive."""
+    """Further volumes to archive from the same point in time. Their archives follow the first, and each chunk carries
+    the name of its volume. Agents before 0.3.0 send only the first archive, without names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -597,20 +613,22 @@ class BackUpVolume(NodeRequest[BackedUp]):
     name: str
     to: str
     secret: str
-    """The secret's contents."""
+    """The contents of the secret with the backup repository's password and credentials."""
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     series: str = ""
-    """`keep` applies only to backups of this series."""
+    """The id of the backup series (the backups of one lineage of data). The retention rules in `keep` apply only to
+    backups of this series."""
     provisional: bool = False
-    """Do not let the backup become the `latest` if another series has backups."""
+    """Do not let this backup count as `latest` if the repository has backups of the same name from another series, that
+    is, from an earlier volume."""
 
 
 class GroupBackedUp(TypedDict):
     snapshots: Sequence[str]
     """The backups' ids, in the order of the request."""
     freeze: float
-    """Seconds for which containers were frozen."""
+    """Seconds for which the volume's containers were paused."""
     prune_error: str
     """Why old backups could not be removed afterwards."""
 
@@ -621,23 +639,24 @@ class BackUpVolumes(NodeRequest[GroupBackedUp]):
 
     verb = "volume.backup-group"
     volumes: tuple[str, ...]
-    """The `arguments` of a `BackUpVolume` for each."""
+    """The JSON arguments of one `BackUpVolume` command for each volume."""
 
 
 class Backup(TypedDict):
     id: str
     time: float
-    """The same for all backups that were made together."""
+    """The Unix time of the backup. It is the same for all backups that were made together."""
     series: str
-    """See `pyswarm.objects.VolumeBackups`; "" for a backup made before 0.3.0."""
+    """The id of the backup's series (see `pyswarm.objects.VolumeBackups`); "" for a backup made before 0.3.0."""
     checksum: str
-    """Of the content; "" for a backup made before 0.3.0."""
+    """The checksum of the backup's content; "" for a backup made before 0.3.0."""
     provisional: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListBackups(NodeRequest[Sequence[Backup]]):
-    """The backups under a volume's name, oldest first. For a client, the manager fills in `to` and `secret`."""
+    """List the backups made under a volume's name, oldest first. For a client's request, the manager fills in the
+    repository (`to`) and `secret`."""
 
     verb = "volume.backups"
     name: str
@@ -653,7 +672,8 @@ class Verified(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifyBackup(NodeRequest[Verified]):
-    """Restore a backup to a scratch directory and compare its content. `to` and `secret` as in `ListBackups`."""
+    """Verify a backup by restoring it to a scratch directory and checking its content. For a client's request, the
+    manager fills in the repository (`to`) and `secret`."""
 
     verb = "volume.verify"
     name: str
@@ -669,7 +689,8 @@ class Restored(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreVolume(NodeRequest[Restored]):
-    """Fetch a backup into an incoming copy, as `ReceiveVolume` does for a transfer."""
+    """Download a backup as an incoming copy of the volume, as `ReceiveVolume` does for a transfer. `SettleVolume` then
+    swaps it into place."""
 
     verb = "volume.restore"
     name: str
@@ -677,12 +698,13 @@ class RestoreVolume(NodeRequest[Restored]):
     secret: str
     snapshot: str
     number: str = ""
-    """Identifies the pass; data that has already arrived under it is not fetched again."""
+    """The id of this transfer. Data that has already arrived under this id is not downloaded again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeepReplica(NodeRequest[Nothing]):
-    """Treat the replica as the node's own data: whatever replaces it keeps it as a `.kept-DATE` volume."""
+    """Treat the node's replica of a volume as its own data. If another copy later replaces it, it is preserved as a
+    volume with the suffix `.kept-DATE`."""
 
     verb = "volume.keep-replica"
     name: str
@@ -690,7 +712,7 @@ class KeepReplica(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscardVolume(NodeRequest[Nothing]):
-    """Discard the incoming copy."""
+    """Discard the partly or fully received copy of a volume that has not been swapped into place."""
 
     verb = "volume.discard"
     name: str
@@ -714,7 +736,7 @@ class CallDocker(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportDockerImage(NodeRequest[Nothing]):
-    """Copy an image from Docker, and give it a name."""
+    """Copy an image from the Docker daemon on the node's machine into the node's image store, and give it a name."""
 
     verb = "docker.image"
     socket: str
@@ -743,13 +765,15 @@ class DockerVolumeRequest(NodeRequest[Answer]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportDockerVolume(DockerVolumeRequest[Nothing]):
-    """Receive a pass of Docker's volume, which is only read. `SettleVolume` then swaps the copy into place."""
+    """Copy a volume from the Docker daemon on the node's machine, in one incremental transfer. Docker's volume is only
+    read. `SettleVolume` then swaps the copy into place."""
 
     verb = "docker.volume-import"
     number: str
     since: str = ""
     final: bool = False
-    """Require that no container writes to the volume, and compare the copy with it."""
+    """Whether this is the last transfer. No container may write to Docker's volume then, and the copy is compared with
+    it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -761,7 +785,8 @@ class CompareDockerVolume(DockerVolumeRequest[bool]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExportDockerVolume(DockerVolumeRequest[int]):
-    """Copy a pass of the volume into Docker's volume `spare`, which is created. Returns the inode of its directory."""
+    """Copy the volume, in one incremental transfer, into a temporary Docker volume named `spare`, which is created.
+    Returns the inode of that volume's directory."""
 
     verb = "docker.volume-export"
     spare: str
@@ -772,7 +797,8 @@ class ExportDockerVolume(DockerVolumeRequest[int]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwapDockerVolume(NodeRequest[Nothing]):
-    """Exchange the contents of Docker's volume and of its `spare`, unless the volume already has this inode."""
+    """Exchange the contents of a Docker volume with those of its temporary copy, `spare`. Does nothing if the volume's
+    directory already has the given inode, so that a repeated command is harmless."""
 
     verb = "docker.volume-swap"
     socket: str
@@ -792,7 +818,7 @@ class DiskUse(NodeRequest[dict[str, Struct]]):
 
 
 class Way(TypedDict):
-    """An endpoint that a node must be able to reach."""
+    """An address and port that a node must be able to reach, for the connectivity checks of `pyswarm doctor`."""
 
     name: str
     address: str
@@ -812,13 +838,13 @@ class Examine(NodeRequest[Sequence[Struct]]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepairNetwork(NodeRequest[Sequence[str]]):
-    """Repair the node's kernel network state. Returns what was wrong and has been fixed."""
+    """Repair the node's kernel network state. Returns a description of each problem that was fixed."""
 
     verb = "node.repair"
 
 
 class End(TypedDict):
-    """One node's endpoint in a VXLAN probe."""
+    """One node's tunnel endpoint in a VXLAN connectivity test (see `Probe`)."""
 
     number: int
     """The node's number among all participating nodes, starting at 1."""
@@ -841,7 +867,7 @@ class Probe(NodeRequest[Mapping[str, Passed]]):
 
     verb = "node.probe"
     number: int
-    """This node's number."""
+    """This node's number among the nodes that take part in the test."""
     seconds: float
     peers: tuple[End, ...] = ()
 
@@ -869,7 +895,7 @@ class ChangeSettings(NodeRequest[Settings]):
 
 class Outcome(TypedDict):
     phase: str
-    """See `node_agent.self_update.installing`."""
+    """The phase that the upgrade has reached (see `node_agent.self_update.installing`)."""
     text: str
     since: NotRequired[float]
     """When the phase began, in Unix time."""
@@ -892,7 +918,7 @@ class DescribeProgram(NodeRequest[Program]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TakePackage(NodeRequest[Nothing]):
-    """Store the package that follows, if it matches its digest."""
+    """Store the pyswarm package that follows, for a later `Upgrade`, if it matches its digest."""
 
     verb = "node.take"
     name: str
@@ -908,14 +934,14 @@ class Upgrade(NodeRequest[Nothing]):
     packages: tuple[str, ...]
     """The packages' names."""
     dry: bool = False
-    """Only check whether they could be installed."""
+    """Only check whether the packages could be installed."""
     patience: float = 180.0
-    """Seconds within which the node must be back; otherwise it rolls back to its previous version."""
+    """Seconds within which the node must be back after the upgrade; otherwise it rolls back to its previous version."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConfirmUpgrade(NodeRequest[Nothing]):
-    """Keep the new version, or roll back to the previous one."""
+    """Finish an upgrade of the node: either keep the new version, or roll back to the previous one."""
 
     verb = "node.judge"
     good: bool
@@ -933,7 +959,7 @@ class TaskRequest(NodeRequest[Answer]):
 
 
 class ContainerReference(TypedDict, total=False):
-    """The first two fields of a FilesRequest."""
+    """Identifies the container of a `FilesRequest`: by its task id, or by a description of a standalone container."""
 
     task: str
     container: str
@@ -945,12 +971,12 @@ class FilesRequest(NodeRequest[Answer]):
 
     task: str = ""
     container: str = ""
-    """See `pyswarm.remote.node_client.packed`."""
+    """The serialized description of a standalone container (see `pyswarm.remote.node_client.packed`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kill(TaskRequest[Nothing]):
-    """Send a signal to its main process."""
+    """Send a signal to the main process of the task's container."""
 
     verb = "task.kill"
     signal: str = "SIGKILL"
@@ -958,7 +984,7 @@ class Kill(TaskRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Restart(TaskRequest[Nothing]):
-    """Stop its main process and start it again in the same container."""
+    """Stop the main process of the task's container, and start it again in the same container."""
 
     verb = "task.restart"
     timeout: float | None = None
@@ -999,14 +1025,15 @@ class Stats(TaskRequest[Struct]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health(TaskRequest[Struct]):
-    """Return `FailingStreak` and `Log` of the Engine API's Health."""
+    """Return the task's health check results: the `FailingStreak` and `Log` fields of the Engine API's Health."""
 
     verb = "task.health"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckUser(TaskRequest[str]):
-    """Return why no command can run as `NAME[:GROUP]` in the container, or "" if one can."""
+    """Check whether a command can run as the user `NAME[:GROUP]` in the container. Returns the reason if not, and
+    otherwise ""."""
 
     verb = "task.user"
     user: str
@@ -1021,7 +1048,8 @@ class Sizes(NodeRequest[dict[str, int]]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Top(FilesRequest[Any]):  # Any: rows or a struct
-    """Return a `ps -ef` row for each process or, with `args`, the `titles` and `rows` of the node's `ps ARGS`."""
+    """List the container's processes. Returns a `ps -ef` row for each or, with `args`, the `titles` and `rows` of the
+    node's `ps ARGS`."""
 
     verb = "task.top"
     args: str = ""
@@ -1042,9 +1070,10 @@ class ReadFiles(FilesRequest[Nothing]):
     verb = "task.read"
     path: str
     bare: bool = False
-    """Exclude anything mounted inside it."""
+    """Exclude the contents of any mounts below the path."""
     socket: str = ""
-    """A socket next to this machine's Engine API socket. If set, the archive is written there instead of being sent."""
+    """The name of a socket next to this machine's Engine API socket. If set, the archive is written to that socket
+    instead of being sent through the manager."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1105,11 +1134,12 @@ class ReadAccessLog(NodeRequest[int]):
 
     verb = "proxy.logs"
     routes: tuple[str, ...] = ()
-    """The routes to show, each as `SERVICE_ID@ADDRESS`."""
+    """The domain routes whose requests to show, each as `SERVICE_ID@ADDRESS`."""
     tail: int = -1
     since: float = 0.0
     follow_from: int = -1
-    """If not -1, send the lines after this offset and all that follow, instead of past ones."""
+    """If not -1, follow the log from this offset, sending new lines as they are written, instead of sending past
+    lines."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1136,5 +1166,5 @@ class PruneContainers(NodeRequest[Nothing]):
     keep: tuple[str, ...] = ()
 
 
-# Names from earlier releases.
+# Aliases for the names that earlier releases used.
 Judge = ConfirmUpgrade

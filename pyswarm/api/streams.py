@@ -17,7 +17,7 @@ class LogsRequest(Message):
     follow: bool = False
     """Keep streaming, including tasks that start later."""
     tail: int = -1
-    """Lines per task; -1 is all."""
+    """The number of most recent lines to send per task; -1 sends all."""
     since: float = 0.0
     until: float = 0.0
     stdout: bool = True
@@ -25,7 +25,7 @@ class LogsRequest(Message):
     tail_until: bool = False
     """Count `tail` back from `until` instead of from the end, for paging backwards."""
     batches: bool = False
-    """Whether the caller can read `LogMessage.lines`."""
+    """Whether the caller accepts several lines per message (`LogMessage.lines`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,11 +70,12 @@ FOLLOWED = b"followed"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExecInputMessage(Message):
-    """Input to an exec stream. The first message starts the command, and later ones feed it.
+    """Input to an exec stream. The first message starts the command, and later messages carry its standard input and
+    terminal size.
 
-    `detach` leaves the command running, and `exit` with 0 is returned immediately (or with the command's own code if it
-    fails to start). If the data of `detach` is `FOLLOWED`, an empty output chunk signals the start and `exit` arrives
-    when the command ends."""
+    A `detach` message leaves the command running. The stream then ends immediately with exit code 0, or with the
+    command's own code if it fails to start. If the data of `detach` is `FOLLOWED`, an empty output chunk signals the
+    start instead, and the exit code arrives when the command ends."""
 
     start: ExecStart | None = None
     kind: Literal["start", "stdin", "eof", "resize", "detach"] = "stdin"
@@ -110,7 +111,7 @@ class NodeReply(Message):
     text: str = ""
     data: bytes = b""
     error_class: str = ""
-    """Name of the class of pyswarm.errors for `error`."""
+    """For an `error` reply: the name of its class in `pyswarm.errors`."""
     error_kind: str = ""
     """Name of the error's more specific class, if it has one (`pyswarm.errors.kind_name`)."""
 

@@ -40,7 +40,7 @@ class Use(Message):
     """One value per minute over the last hour, newest last. Sent only in the first message."""
     memory_hour: tuple[float, ...] = ()
     disk: int = 0
-    """Bytes; only for machines, like the next two fields."""
+    """Disk usage in bytes. Like the next two fields, it is set only for the usage of a whole machine."""
     disk_size: int = 0
     disk_hour: tuple[float, ...] = ()
 

@@ -43,9 +43,10 @@ class SaveUserRequest(Message):
     grants: tuple[Grant, ...] = ()
     """The complete list of grants; () leaves an existing user's grants unchanged."""
     password: str = ""
-    """A new user's password. With "", the user can only use the command line."""
+    """A new user's password. With "", the user cannot sign in to the web UI and can only use the command line."""
     create: bool = False
-    """If set, raise Conflict if the user exists; otherwise raise NotFound if the user does not."""
+    """Whether to create the user. If set, an existing user raises Conflict; if not set, a missing user raises
+    NotFound."""
     renew: bool = False
     """Revoke all of the user's contexts and sessions."""
 

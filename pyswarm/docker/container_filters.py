@@ -44,15 +44,15 @@ class Traits:
     networks: Mapping[str, str] = field(default_factory=dict[str, str])
     """Network names by id."""
     mounts: Collection[str] = ()
-    """The sources and targets of its mounts."""
+    """The sources and targets of the container's mounts."""
     published: Ports = ()
     exposed: Ports = ()
     is_task: bool = True
-    """Whether it belongs to a service."""
+    """Whether the container is a task of a service, as opposed to a standalone container."""
 
 
 def traits(task: Task, networks: Mapping[str, str]) -> Traits:
-    """Return the traits of a service's container. `networks` maps ids to names."""
+    """Return the attributes of a task's container that filters match against. `networks` maps network ids to names."""
     status, spec = task.status, task.spec.container
     return Traits(
         id=task.id,
@@ -119,7 +119,7 @@ _MATCHERS: Mapping[str, Callable[[Traits, str], bool]] = {
     "volume": lambda found, value: value in found.mounts,
 }
 PLACES = ("before", "since")
-"""The filters that refer to another container."""
+"""The filters that select by position relative to another container: `before` and `since`."""
 _VALUES: Mapping[str, Sequence[str]] = {
     "status": STATES,
     "health": ("starting", "healthy", "unhealthy", "none"),
@@ -138,12 +138,12 @@ def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
         if key in _VALUES and value not in _VALUES[key]:
             raise Invalid(f"invalid filter '{key}={value}': choose one of {', '.join(_VALUES[key])}")
         if key == "exited" and not value.removeprefix("-").isdecimal():
-            raise Invalid(f"invalid filter 'exited={value}': write an exit code")
+            raise Invalid(f"invalid filter 'exited={value}': the value must be a numeric exit code")
 
 
 def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
-    """Return whether the filters also select containers that are not running. Filtering by exit code or by `before`
-    does not, because the listed containers are often removed next."""
+    """Return whether the filters also select containers that are not running, as `--all` does. Only a `status` filter
+    does. A filter on the exit code or `before` does not, because the listed containers are often removed next."""
     return any(key == "status" for key, _ in pairs)
 
 
@@ -158,12 +158,13 @@ def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tu
 
 
 def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
-    """Return whether a container passes the filters other than `PLACES`."""
+    """Return whether a container passes all filters except `before` and `since`."""
     return met(by_key(pairs), lambda key, value: key not in _MATCHERS or _MATCHERS[key](found, value))
 
 
 class Between:
-    """Resolves `before` and `since` to bounds in a newest-first list. It must be shown all containers, in any order."""
+    """Resolves the `before` and `since` filters to bounds in a newest-first list of containers. Every container must be
+    passed to it first, in any order."""
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pyswarm.errors import Invalid
 
 Filters = Mapping[str, Sequence[str]]
-"""The values of each key."""
+"""Filters as a mapping from each key to its values."""
 
 
 def by_key(pairs: Iterable[tuple[str, str]], known: Collection[str] = ()) -> Filters:
@@ -21,7 +21,8 @@ def by_key(pairs: Iterable[tuple[str, str]], known: Collection[str] = ()) -> Fil
 
 
 def met(filters: Filters, holds: Callable[[str, str], bool]) -> bool:
-    """Return whether at least one value of every key matches, and all values of label keys."""
+    """Return whether an object passes the filters: at least one value of every key must match, and for label keys all
+    values must."""
     return all(
         (all if key.endswith("label") else any)(holds(key, value) for value in values)
         for key, values in filters.items()

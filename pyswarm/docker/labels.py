@@ -10,11 +10,11 @@ from pyswarm.specs import STACK_LABEL
 ANONYMOUS = "com.docker.volume.anonymous"
 """Docker's label for anonymous volumes. `volume prune` removes the unused ones."""
 LENT_TO = "pyswarm.lent-to"
-"""Label on a network, volume, secret or config: a comma-separated list of other stacks whose operators may use it, or
-`*` for all."""
+"""Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
+stacks whose operators may use the object, or `*` for all."""
 KEPT_OF = "pyswarm.kept-of"
-"""Label on a volume that preserves data displaced by a copy from another node. Its value is the original volume's
-name."""
+"""Label on a volume that preserves a node's old data after a copy from another node replaced it. Its value is the
+original volume's name."""
 PROJECT_LABEL = "com.docker.compose.project"
 """Docker Compose's project label, set on each container."""
 

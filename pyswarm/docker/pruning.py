@@ -20,7 +20,7 @@ class Chosen:
     without: tuple[str, ...] = ()
 
     def takes(self, labels: Mapping[str, str], created: float) -> bool:
-        """Return whether an object with these labels and this creation time is selected."""
+        """Return whether the prune filters select an object with these labels and this creation time."""
         if self.before is not None and created >= self.before:
             return False
         return all(carries(labels, each) for each in self.labels) and not any(

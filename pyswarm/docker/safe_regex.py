@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable
 from functools import cache, partial
 
 Step = Callable[[int], frozenset[int]]
-"""Maps a position in the name to the positions after one part of the expression."""
+"""A compiled part of a regular expression: a function from a start position in the name to the positions at which that
+part can end."""
 LONGEST = 1000
 """Maximum length of an expression with repetition, alternation or classes."""
 _TOKEN = re.compile(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\\.|\(\?:|(?:[*+?]|\{\d+(?:,\d*)?\})\??|.", re.DOTALL)
@@ -35,7 +36,7 @@ def found(expression: str, name: str) -> bool:
 
 
 class _Reader:
-    """Compiles tokens into steps for one name. Raises re.error."""
+    """Compiles a regular expression's tokens into matcher functions for one name. Raises re.error."""
 
     def __init__(self, tokens: deque[str], name: str, flags: re.RegexFlag) -> None:
         self._tokens = tokens
@@ -65,12 +66,13 @@ class _Reader:
     def _single(self, token: str) -> Step:
         """Compile a character, a character class or an anchor."""
         if token.startswith("[") and re.search(r"\A\[\[|--|&&|~~|\|\|", token):
-            raise re.error("sets of sets")  # Python warns about these
+            raise re.error("nested sets and set operations are not supported")  # Python warns about these
         pattern = re.compile(token, self._flags)
         return cache(partial(_matched, pattern, self._name))
 
     def _times(self, repeat: re.Match[str]) -> tuple[int, int]:
-        """Return a repetition's minimum and maximum, capped at the number of positions in the name."""
+        """Return the minimum and maximum count of a repetition such as `*` or `{2,5}`, capped at the number of
+        positions in the name."""
         enough = len(self._name) + 1
         sign, least, comma, most = repeat.groups()
         if sign:

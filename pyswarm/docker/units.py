@@ -1,4 +1,5 @@
-"""Parsers for durations and sizes in Docker's notation. Callers word the error for invalid text."""
+"""Parsers for durations and sizes in Docker's notation. They return None for invalid text, so that each caller can
+raise its own error."""
 
 from __future__ import annotations
 
@@ -17,7 +18,7 @@ TIME_UNITS: Mapping[str, int] = {
 _DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)([^\d.]+)")
 _SIZE = re.compile(r"(\d+(?:\.\d+)?|\.\d+)\s*([kmgtp]?)i?b?", re.IGNORECASE | re.ASCII)
 _MAX_LENGTH = 64
-"""Longer text is rejected before `int` or `float` can fail on it."""
+"""The maximum length of a duration or size. Longer text is rejected before `int` or `float` can fail on it."""
 
 
 def parse_duration(text: str, units: Mapping[str, int] = TIME_UNITS) -> int | None:

@@ -34,7 +34,7 @@ def start(config: NodeConfig) -> None:
     _have_group()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
-        keep_trouble(config, None)  # left by an agent that no longer runs
+        keep_trouble(config, None)  # delete the registration error that a previous agent left
     if config.service_manager != "systemd":
         supervisor.ensure(config.state, config.run)
         return
@@ -115,7 +115,7 @@ def stop(config: NodeConfig) -> None:
         return
     deadline = IdleDeadline(STOP_TIMEOUT, lambda: startup.daemons_busy(config.state))
     locks = {name: config.run / f"{name}.lock" for name in ("supervisor", "agent", "manager")}
-    # Any survivor restarts the others, so repeat until none of the three holds its lock.
+    # The supervisor, manager and agent restart each other, so repeat until none of them holds its lock.
     while any(map(supervisor.holder, locks.values())):
         for name, lock in locks.items():
             if not (pid := supervisor.holder(lock)):
@@ -127,7 +127,7 @@ def stop(config: NodeConfig) -> None:
                     os.kill(pid, signal.SIGKILL)
             if deadline.expired() and supervisor.holder(lock):
                 raise Unavailable(
-                    f"the {name} (process {pid}) does not stop: see {log_location(config, name)}"
+                    f"the {name} (process {pid}) does not stop: see its log: {log_location(config, name)}"
                 )
 
 
@@ -164,7 +164,8 @@ def wait_for(condition: Callable[[], object], seconds: float) -> bool:
 
 
 def watch_startup(config: NodeConfig, seconds: float) -> startup.StartupWatch:
-    """Begin to watch this node's daemons. `seconds` is how long they may be idle without becoming ready."""
+    """Return a `StartupWatch` that monitors this node's daemons while they start. `seconds` is how long they may be
+    idle without becoming ready."""
     return startup.StartupWatch(
         config.state, config.run, seconds, systemd=config.service_manager == "systemd"
     )
@@ -182,7 +183,8 @@ def wait_until(config: NodeConfig, condition: Callable[[], object], seconds: flo
 
 
 def poll_pause(waited: float) -> float:
-    """Return the seconds to sleep before the next poll. They grow, to leave a slow machine's CPU to the daemons."""
+    """Return the seconds to sleep before polling the daemons again. The pause grows with the time already `waited`, to
+    leave a slow machine's CPU to the daemons."""
     return min(max(POLL_PERIOD, waited / 30), 1.0)
 
 

@@ -15,13 +15,16 @@ from pathlib import Path
 SAMPLE_PERIOD = 0.7
 """Seconds between two samples. Not a divisor of the daemons' timer periods, so samples do not keep hitting those."""
 LONGEST_GAP = 10.0
-"""Seconds that one sample counts for at most. After a longer gap, the waiting process itself was held up."""
+"""The most seconds that one sample can add to the idle time. A longer gap between samples means that the waiting
+process itself was stalled."""
 BUSY_FACTOR = 20
-"""Processes that stay busy for this many times the limit are taken to be in an endless loop, or on a dead disk."""
+"""If the processes stay busy for this many times the time limit, they are assumed to be in an endless loop or stuck on
+a dead disk, and the deadline expires anyway."""
 
 
 class IdleDeadline:
-    """Expires when the processes have been idle for `seconds` in total. Poll `expired` at least once a second."""
+    """A deadline that expires once the watched processes have been idle for `seconds` in total. Poll `expired` at least
+    once a second."""
 
     def __init__(
         self, seconds: float, busy: Callable[[], bool], clock: Callable[[], float] = time.monotonic

@@ -18,8 +18,8 @@ log = logging.getLogger(__name__)
 LOOK_FOR_THREADS = 1.0
 """Seconds between checks whether a thread can be started."""
 INOTIFY_INSTANCES = 8192
-"""The limit per user; the kernel's default is 128. On cgroup v2 each container's conmon uses one instance, and
-containers that run as root count towards root's limit."""
+"""The number of inotify instances to allow per user; the kernel's default is 128. On cgroup v2 each container's conmon
+uses one instance, and containers that run as root count towards root's limit."""
 _EXHAUSTED = frozenset(
     (
         errno.EAGAIN,  # no more processes
@@ -45,8 +45,9 @@ def raise_file_limit() -> None:
 
 
 def is_scarce(descriptor: int) -> bool:
-    """Return whether a new descriptor is in the last quarter of the open file limit, which optional uses leave alone.
-    The kernel always gives out the lowest free number."""
+    """Return whether a newly opened file descriptor shows that the process is running short of them: its number is in
+    the last quarter of the open file limit, which optional features must leave free. The kernel always gives out the
+    lowest free number."""
     return descriptor >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] * 3 // 4
 
 
@@ -60,9 +61,8 @@ def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_inst
 def keep_threads_at_fork() -> None:
     """Turn off gRPC's fork support, which stops its threads before each fork and restarts them afterwards.
 
-    That serves children that keep using gRPC, whereas ours exec immediately. If the machine has run out of processes,
-    it also blocks the whole process until some are free, and leaves gRPC without threads.
-    """
+    That support is for child processes that keep using gRPC, whereas ours exec immediately. If the machine has run out
+    of processes, it also blocks the whole process until some are free, and leaves gRPC without threads."""
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
 
 
@@ -75,8 +75,9 @@ def lacking(error: BaseException) -> bool:
 
 
 async def restart_after_thread_exhaustion() -> None:
-    """Exit, to be restarted, once threads can be started again after the machine refused one. gRPC does not recover
-    from that: its calls hang forever, even past their deadlines. A daemon's state survives its restart."""
+    """Watch for the machine running out of threads, and exit (to be restarted) once it has recovered. gRPC does not
+    recover from a refused thread: its calls hang forever, even past their deadlines. A daemon's state survives its
+    restart."""
     refused = False
     while True:
         await asyncio.sleep(in_step(LOOK_FOR_THREADS))
@@ -84,7 +85,10 @@ async def restart_after_thread_exhaustion() -> None:
             threading.Thread(target=int, daemon=True).start()
         except RuntimeError:
             if not refused:
-                log.warning("the machine has run out of processes")
+                log.warning(
+                    "the machine has run out of processes: this daemon cannot start threads, and restarts "
+                    "once it can again"
+                )
             refused = True
         else:
             if refused:
@@ -93,4 +97,4 @@ async def restart_after_thread_exhaustion() -> None:
 
 
 outlive_lack_of_threads = restart_after_thread_exhaustion
-"""Its name in release 0.2.0."""
+"""An alias for the function's name in release 0.2.0."""

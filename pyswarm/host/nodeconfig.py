@@ -27,13 +27,16 @@ from pyswarm.host.limits import lacking
 STATE_DIR = Path("/var/lib/pyswarm")
 RUN_DIR = Path("/run/pyswarm")
 SEAL_KEY = Path("manager/seal.key")
-"""In the state directory: the key that encrypts the store at rest, in the clear."""
+"""The file, in the state directory, with the key that encrypts the store at rest. The key is in plain text."""
 LOCKED_KEYS = Path("manager/keys.locked")
-"""In the state directory: that key and the node's, encrypted with the unlock key (autolock)."""
+"""The file, in the state directory, with the store's key and the node's key, both encrypted with the unlock key
+(autolock)."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
-"""In the state directory: makes the manager's next start form a one-member Raft group from its data."""
+"""A marker file in the state directory. It makes the manager's next start form a one-member Raft group from its
+data."""
 STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
-"""All that pyswarm creates in the state directory. Anything else there is the user's, and is never deleted."""
+"""All files and directories that pyswarm creates in the state directory. Anything else there is the user's, and is
+never deleted."""
 SOCKET_GROUP = "pyswarm"
 """Members of this group may use the local socket."""
 
@@ -46,9 +49,9 @@ class Ports:
     """TCP ports of a manager."""
 
     join: int = 2377
-    """Joining: TLS without a client certificate, tokens only."""
+    """The port for joining nodes. It uses TLS without a client certificate; nodes authenticate with a join token."""
     api: int = 2378
-    """Everything else, over mutual TLS: agents, other managers, contexts."""
+    """The port of the API, for agents, other managers and remote clients. It uses mutual TLS."""
     etcd_client: int = 2379
     etcd_peer: int = 2380
 
@@ -77,7 +80,7 @@ class NodeConfig:
     """What creates the containers' cgroups: `cgroupfs` (the OCI runtime), `systemd` (scopes in a slice), or `auto`,
     which is systemd if that is init and the machine has cgroup v2."""
     link_prefix: str = "ps"
-    """The prefix of link and table names, so that several agents can share a machine."""
+    """The prefix of the names of network interfaces and nftables tables, so that several agents can share a machine."""
     runtime: str = "runc"
     insecure_registries: tuple[str, ...] = ()
     registry_mirrors: tuple[str, ...] = ()
@@ -85,14 +88,15 @@ class NodeConfig:
     no_proxy: tuple[str, ...] = ()
     engine_labels: Mapping[str, str] = field(default_factory=dict[str, str])
     generic_resources: tuple[str, ...] = ()
-    """`kind=value` each."""
+    """The generic resources that the node advertises, each as `kind=value`."""
     log_format: str = "text"
     metrics_addr: str = ""
-    """host:port at which Prometheus reads this node's `/metrics` while it is a manager; "" for nowhere."""
+    """host:port at which Prometheus reads this node's `/metrics` while it is a manager; "" disables it."""
     docker_addr: str = ""
-    """host:port at which Docker's clients are served over mutual TLS while this node is a manager; "" for nowhere."""
+    """host:port at which Docker's clients are served over mutual TLS while this node is a manager; "" disables it."""
     docker_swarm: bool = False
-    """Whether Docker clients may make this machine leave its swarm, losing everything in it, and start a new one."""
+    """Whether `docker swarm leave` and `docker swarm init` work on this machine. Leaving deletes everything in the
+    swarm."""
     service_manager: str = "supervisor"
     """What restarts the daemons: `systemd` or `supervisor`."""
 
@@ -111,7 +115,8 @@ class NodeConfig:
 
     @property
     def store_roots(self) -> Path:
-        """The root CAs (PEM) that this manager's etcd trusts: those that the node trusted when it started."""
+        """The file with the root CAs (PEM) that this manager's etcd trusts: those that the node trusted when etcd
+        started."""
         return self.state / "etcd/trusted.pem"
 
     @property
@@ -121,27 +126,28 @@ class NodeConfig:
 
     @property
     def page_certificate(self) -> Path:
-        """The web UI's certificate and key (PEM), if it is not served with the node's own."""
+        """The file with the web UI's certificate and key (PEM), used if the UI is not served with the node's own
+        certificate."""
         return self.run / "manager" / "page.pem"
 
     @property
     def join_address(self) -> str:
-        """host:port at which machines join, if this node is a manager."""
+        """The host:port at which new nodes join through this node, if it is a manager."""
         return f"{self.advertise_addr}:{self.ports.join}"
 
     @property
     def api_address(self) -> str:
-        """host:port of the managers' API, if this node is a manager: also its name in elections."""
+        """The host:port of this node's API, if it is a manager. It is also the manager's name in leader elections."""
         return f"{self.advertise_addr}:{self.ports.api}"
 
     @property
     def session_file(self) -> Path:
-        """Exists while the agent is registered with a manager, and names that manager."""
+        """The file that exists while the agent is registered with a manager, and names that manager."""
         return self.run / "session"
 
     @property
     def trouble_file(self) -> Path:
-        """Exists while the agent cannot register, and holds the reason (`Trouble`)."""
+        """The file that exists while the agent cannot register with a manager, and holds the reason."""
         return self.run / "trouble"
 
     @property
@@ -181,14 +187,16 @@ def locked(config: NodeConfig) -> bool:
 
 
 def keep_node_key(path: Path) -> None:
-    """Replace the link to the node's key with the key itself. With autolock, the key is on the tmpfs and `path` links
-    to it. Raises Fatal if it is not there either."""
+    """Replace the symlink at `path` with a copy of the node's private key. With autolock, the key is on the tmpfs and
+    `path` links to it. Raises Fatal if the link's target is missing."""
     if not path.is_symlink():
         return
     try:
         data = path.read_bytes()
     except OSError as error:
-        raise Fatal(f"the node's key {path} is locked, and has not been unlocked: {error.strerror}") from None
+        raise Fatal(
+            f"the node's key {path} is locked ({error.strerror}): unlock the manager with `pyswarm unlock` first"
+        ) from None
     write_private(path, data)
 
 
@@ -201,7 +209,8 @@ def log_format(state: Path) -> str:
 
 
 def keep_copy(config: NodeConfig) -> None:
-    """Copy the agent's current settings to the run directory, for `recovered`."""
+    """Copy the agent's current settings to the run directory, so that `recovered` can find them if the state directory
+    is lost."""
     write_private(config.run / "node.json", _text(config))
 
 

@@ -21,7 +21,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 _totals: dict[str, list[float]] = {}
-"""Span -> [calls, seconds]."""
+"""The totals for each measured span, as [number of calls, seconds]."""
 _longest = {"stall": 0.0}
 _TICK = 0.005
 
@@ -62,8 +62,8 @@ def watch_stalls() -> None:
 
 
 def timed(part: T, spans: dict[str, str]) -> T:
-    """Wrap the methods of `part` that `spans` names (method name -> span), and return it. Does nothing if measuring is
-    off."""
+    """Wrap methods of the object `part` so that their calls are counted and timed, and return the object. `spans` maps
+    method names to the names under which they are reported. Does nothing if measuring is off."""
     if directory() is not None:
         for method, span in spans.items():
             if hasattr(part, method):

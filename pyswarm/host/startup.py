@@ -16,7 +16,7 @@ from pyswarm.host import supervisor
 from pyswarm.host.deadline import IdleDeadline, any_busy
 
 MOST_CRASHES = 4
-"""Restarts after which a daemon counts as unable to start."""
+"""The number of restarts after which a daemon counts as unable to start."""
 CRASH_CHECK_PERIOD = 2.0
 _LOG_TAIL = 8192
 """Bytes read from the end of a log file."""

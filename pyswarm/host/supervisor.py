@@ -33,7 +33,7 @@ STABLE = 10.0
 """Seconds after which a daemon counts as stable, so that its next restart is immediate."""
 STOP_TIMEOUT = 20.0
 LOG_LIMIT = 10 * 1024 * 1024
-"""Bytes of a daemon's log before it is moved to `.1`."""
+"""The size in bytes at which a daemon's log is rotated to a file ending in `.1`."""
 LOG_CHECK = 60.0
 """Seconds between checks of the size of the daemons' logs."""
 MODULES = {"manager": "manager.main", "agent": "node_agent.main"}
@@ -57,7 +57,7 @@ class Daemon:
         return self.state / "log" / f"{self.name}.log"
 
     def start(self) -> None:
-        """Adopt the daemon that holds the lock, or start one."""
+        """Adopt the already running process that holds this daemon's lock, or else start a new one."""
         if self.started:
             self.restarts += 1
         with contextlib.suppress(OSError):
@@ -125,7 +125,7 @@ _FLOCK = struct.Struct("hhqqi4x")
 def holder(lock: Path) -> int:
     """Return the pid of the process that holds a daemon's lock, or 0. This does not take the lock, so it cannot disturb
     a daemon that is starting. Do not use it on a lock of the calling process: closing any descriptor of the file would
-    release that."""
+    release the lock."""
     try:
         with lock.open("r") as file:
             question = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
@@ -148,7 +148,7 @@ def hold(lock: Path) -> int | None:
 
 
 def rotate(log: Path) -> None:
-    """Move a log that has grown too large aside."""
+    """Rename a log file that has grown too large to `NAME.1`."""
     with contextlib.suppress(FileNotFoundError):
         if log.stat().st_size > LOG_LIMIT:
             log.replace(log.with_suffix(".log.1"))
@@ -164,7 +164,8 @@ def trim(log: Path) -> None:
 
 
 def ensure(state: Path, run: Path) -> None:
-    """Start the supervisor if none runs. The daemons call this, so that any survivor brings back the others."""
+    """Start the supervisor if none runs. The daemons call this, so that a surviving daemon brings back the supervisor,
+    and with it the other daemons."""
     if holder(run / "supervisor.lock"):
         return
     (state / "log").mkdir(mode=0o700, exist_ok=True)

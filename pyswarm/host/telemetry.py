@@ -56,7 +56,7 @@ def exit_code(run: Callable[[], None]) -> int:
     except Exception as error:
         ours = [leaf for leaf in leaves(error) if isinstance(leaf, PyswarmError)]
         if len(ours) != len(list(leaves(error))):
-            logging.critical("this daemon has failed", exc_info=error)
+            logging.critical("this daemon has failed with an unexpected error", exc_info=error)
         for leaf in ours:
             logging.error("%s", leaf)
         return 1

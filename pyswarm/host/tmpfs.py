@@ -16,12 +16,12 @@ _SOURCE = "pyswarm"
 
 
 def mounted(path: Path) -> bool:
-    """Return whether a tmpfs is mounted exactly here."""
+    """Return whether a tmpfs is mounted exactly at `path`."""
     return bool(_sources(path))
 
 
 def _sources(path: Path) -> list[str]:
-    """Return the source names of the tmpfs mounts exactly here, the topmost last."""
+    """Return the source names of the tmpfs mounts exactly at `path`, the topmost last."""
     wanted = os.path.realpath(path)
     mounts = (line.split(" ")[:3] for line in Path("/proc/self/mounts").read_text().splitlines())
     return [
@@ -48,7 +48,8 @@ def ensure(path: Path) -> None:
 
 
 def remove(path: Path) -> None:
-    """Unmount pyswarm's tmpfs and remove the directory, if they are there. A tmpfs of the system's stays."""
+    """Unmount pyswarm's tmpfs and remove the directory, if they exist. A tmpfs that the system mounted is left
+    alone."""
     while _sources(path)[-1:] == [_SOURCE]:
         subprocess.run(["umount", "-l", str(path)], capture_output=True, check=True)
     if path.is_dir() and not mounted(path) and not any(path.iterdir()):

@@ -2,8 +2,7 @@
 
 Python has filters for this since 3.11.4, but Debian 12's is older, so their rules are implemented here too: leading
 slashes are stripped, paths outside the target are refused, and special mode bits and write permission for group and
-others are cleared. As `data`, only files, directories and links that stay inside the target are accepted.
-"""
+others are cleared. With `unpack_data`, only files, directories and links that stay inside the target are accepted."""
 
 from __future__ import annotations
 
@@ -17,8 +16,8 @@ _HAS_FILTERS = hasattr(tarfile, "data_filter")
 
 
 def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
-    """Extract a whole archive. Its links may point anywhere. `modes` keeps all mode bits, for a target that no other
-    user can reach. Raises tarfile.TarError."""
+    """Extract a whole tar archive into `target`. Its links may point anywhere. With `modes`, all mode bits are kept,
+    which is safe only for a target that no other user can reach. Raises tarfile.TarError."""
 
     def checked(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
         safe = tarfile.tar_filter(member, path) if _HAS_FILTERS else _inside(member, target)
@@ -33,8 +32,8 @@ def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
 
 
 def unpack_data(tar: tarfile.TarFile, member: tarfile.TarInfo, target: Path, *, keep: bool = False) -> None:
-    """Extract one member as data. It belongs to the current user, or with `keep` to its numeric owner. Raises
-    tarfile.TarError."""
+    """Extract one archive member, accepting only files, directories and links that stay inside `target`. The result
+    belongs to the current user or, with `keep`, to the numeric owner in the archive. Raises tarfile.TarError."""
     safe = (
         tarfile.data_filter(member, str(target))
         if _HAS_FILTERS
@@ -58,7 +57,9 @@ def _inside(member: tarfile.TarInfo, target: Path) -> tarfile.TarInfo:
 
 def _as_data(member: tarfile.TarInfo, target: Path) -> tarfile.TarInfo:
     if not (member.isfile() or member.isdir() or member.islnk() or member.issym()):
-        raise tarfile.ExtractError(f"{member.name!r} is a device or a pipe")
+        raise tarfile.ExtractError(
+            f"the archive entry {member.name!r} is a device or a pipe, which cannot be extracted"
+        )
     if member.issym():
         _refuse_outside(Path(member.name).parent / member.linkname, target, member)
     elif member.islnk():
@@ -70,4 +71,6 @@ def _as_data(member: tarfile.TarInfo, target: Path) -> tarfile.TarInfo:
 def _refuse_outside(name: str | Path, target: Path, member: tarfile.TarInfo) -> None:
     root = target.resolve()
     if not (root / name).resolve().is_relative_to(root):
-        raise tarfile.ExtractError(f"{member.name!r} would be extracted outside of {target}")
+        raise tarfile.ExtractError(
+            f"the archive entry {member.name!r} would be extracted outside of {target}"
+        )

@@ -77,7 +77,7 @@ def _is_server(url: str) -> bool:
 
 
 def without_password(url: str) -> str:
-    """Return a proxy's URL for display."""
+    """Return a proxy's URL with its password hidden, for display."""
     scheme, _, rest = url.partition("://")
     login, at, host = rest.rpartition("@")
     return f"{scheme}://{login.partition(':')[0]}:***@{host}" if at else url

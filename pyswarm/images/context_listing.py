@@ -28,17 +28,20 @@ from typing import Literal, NamedTuple
 PARTS = 256
 PART_DIGEST_SIZE = 16
 MOST_ENTRIES = 200_000
-"""The size of the largest context that is synchronised. A node keeps the listing in memory."""
+"""The maximum number of files in a build context that is synchronized incrementally. It is limited because the node
+keeps the listing in memory."""
 FRAME = struct.Struct("!I")
 MAIN = "context"
-"""The folder of a mirror that holds the build context itself."""
+"""The directory, within a node's cached copy (mirror) of a build's files, that holds the main build context."""
 _READ = 1024 * 1024
 _UNPREDICTABLE = re.compile(r"[\[\\$]|\*\*|(^|/)\.\.(/|$)")
-"""Matches a COPY source with a pattern that is too complex to evaluate here."""
+"""Matches a COPY source pattern that is too complex to resolve to files here, so that the whole build context counts as
+its input."""
 
 
 class Entry(NamedTuple):
-    """One path of a listing. It has no owner, because a build sees every file of its context as root's."""
+    """One file, directory or link in the listing of a build context. It has no owner, because a build sees every file
+    of its context as root's."""
 
     kind: Literal["directory", "file", "hardlink", "symlink", "special"]
     mode: int
@@ -91,7 +94,7 @@ def part_of(path: str) -> int:
 
 
 def split(listing: Listing) -> list[dict[str, Entry]]:
-    """Return the parts of a listing."""
+    """Split a listing into parts, which the client and the node compare separately."""
     parts: list[dict[str, Entry]] = [{} for _ in range(PARTS)]
     for path, entry in listing.items():
         parts[part_of(path)][path] = entry
@@ -103,8 +106,8 @@ def part_digest(part: Listing) -> bytes:
 
 
 def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str:
-    """Return a digest that changes whenever a COPY of these sources from `folder` ("" for the root) could copy anything
-    else. As in Docker, modification times do not count.
+    """Return a cache key for a COPY of these sources from `folder` ("" for the root): a digest that changes whenever
+    the copied files could differ. As in Docker, modification times do not count.
 
     If a source leads through a symbolic link or has a rare kind of pattern, the digest covers the whole folder."""
     prefix = f"{folder}/" if folder else ""

@@ -1,4 +1,5 @@
-"""Facts from a Dockerfile and its `.dockerignore` that clients need as well as the builder. Pure."""
+"""Extracts the information from a Dockerfile and its `.dockerignore` that both clients and the builder need. Does no
+I/O."""
 
 from __future__ import annotations
 
@@ -44,7 +45,8 @@ def bases(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
 
 
 def mount_fields(text: str) -> dict[str, str]:
-    """Parse the value of `--mount=`. Synonyms get one name, and a field without a value is ""."""
+    """Parse the value of `RUN --mount=` into its fields. Synonymous field names are normalized, and a field without a
+    value is ""."""
     pairs = (field.partition("=") for field in re.sub("[\"']", "", text).split(","))
     return {_SYNONYMS.get(name.lower(), name.lower()): value for name, _, value in pairs}
 
@@ -67,7 +69,8 @@ def agents(dockerfile: str) -> Sequence[str]:
 
 
 def ignored(text: str) -> Sequence[tuple[str, bool]]:
-    """Return the patterns of a `.dockerignore`, each with whether it is an exception. Later patterns win."""
+    """Return the patterns of a `.dockerignore`, each with whether it is an exception (`!pattern`). Later patterns
+    win."""
     found: list[tuple[str, bool]] = []
     for line in text.removeprefix("\ufeff").split("\n"):
         pattern = "" if line.startswith("#") else line.strip()

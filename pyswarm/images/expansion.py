@@ -41,11 +41,12 @@ class _Scanner:
         return found[0] if found else ""
 
     def until(self, end: str, *, keep_escapes: bool = False) -> str:
-        """Expand up to and including the character `end`; "" is the end of the text."""
+        """Expand variables in the text up to and including the character `end`; with "", expand to the end of the
+        text."""
         parts: list[str] = []
         while (char := self._next()) != end:
             if not char:
-                raise Invalid(f"cannot expand {self._text!r}: a closing {end} is missing")
+                raise Invalid(f"cannot expand {self._text!r} in the Dockerfile: a closing {end} is missing")
             if char == "$" and end != "'":
                 parts.append(self._variable())
             elif char == self._escape and end != "'":
@@ -66,7 +67,7 @@ class _Scanner:
         name, operator = self._take(_NAME), self._take(_OPERATOR)
         value = self._variables.get(name, "")
         if not name or (not operator and self._next() != "}"):
-            raise Invalid(f"cannot expand {self._text!r}: bad substitution")
+            raise Invalid(f"cannot expand {self._text!r} in the Dockerfile: bad substitution")
         if not operator:
             return value
         if operator[0] in "#%":

@@ -32,7 +32,7 @@ class Document:
 @dataclass(frozen=True, slots=True)
 class Instruction:
     keyword: str
-    """In upper case. For `ONBUILD RUN` it is RUN."""
+    """The instruction's keyword in upper case. For `ONBUILD RUN` it is RUN."""
     rest: str
     """The flags and arguments, with continuation lines joined."""
     documents: Sequence[Document] = ()

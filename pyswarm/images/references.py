@@ -43,12 +43,14 @@ class Reference:
 
     @property
     def pull_name(self) -> str:
-        """The name to request from a registry: only the digest if there is one, otherwise the tag."""
+        """Return the reference to request from a registry. It has only the digest if there is one, and otherwise the
+        tag."""
         return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
 
     @property
     def made_name(self) -> str:
-        """The name in the store of an image that was built in the cluster under this reference."""
+        """Return the name under which the node's image store keeps an image that was built in the cluster with this
+        reference."""
         return other_spelling(self._stored_name) if self.domain == HUB_DOMAIN else self._stored_name
 
     @property
@@ -57,13 +59,13 @@ class Reference:
 
     @property
     def local_names(self) -> Sequence[str]:
-        """The names under which the store may hold the image, most likely first."""
+        """Return the names under which the node's image store may hold the image, most likely first."""
         names = (self.made_name, self._stored_name)
         return tuple(dict.fromkeys(names[::-1] if self.explicit_domain else names))
 
 
 def normal_domain(host: str) -> str:
-    """Return the canonical name of a registry that has several."""
+    """Return the canonical name of a registry that has several names, such as Docker Hub."""
     return HUB_DOMAIN if host in (HUB_INDEX, HUB_HOST) else host
 
 

@@ -47,4 +47,6 @@ def check(server: str, username: str, password: str) -> None:
         with error:
             if error.code in (401, 403):
                 raise PermissionDenied("unauthorized: incorrect username or password") from None
-            raise Unavailable(f"{error.url} answered with status {error.code}: is it a registry?") from None
+            raise Unavailable(
+                f"{error.url} answered with status {error.code}: check that the address is that of a registry"
+            ) from None

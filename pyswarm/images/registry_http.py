@@ -27,7 +27,8 @@ from pyswarm.images.access import RegistryAccess, certificate_directory
 ANSWER_LIMIT = 4 * 1024 * 1024
 """The most bytes that are read of a response. Registries limit manifests to this size."""
 _ATTEMPTS, _LONGEST_PAUSE = 3, 5.0
-"""A request that is answered with one of `_TRANSIENT` is repeated, unless the registry asks for a longer pause."""
+"""Limits for retrying a registry request that got a transient error status (`_TRANSIENT`): the number of attempts, and
+the longest pause in seconds. If the registry asks for a longer pause, the request is not retried."""
 _TRANSIENT = (429, 502, 503, 504)
 _PORTS = {"http": 80, "https": 443}
 _SECRET = ("authorization", "proxy-authorization", "cookie")
@@ -79,7 +80,8 @@ def challenges(headers: Sequence[str]) -> Sequence[Challenge]:
 
 
 def same_server(first: str, second: str) -> bool:
-    """Return whether a login for the first URL may go to the second: the same host and port, or HTTPS on that host."""
+    """Return whether credentials for the first URL may also be sent to the second: it must have the same host and port,
+    or use HTTPS on the same host."""
     one, other = (urllib.parse.urlsplit(url) for url in (first, second))
     try:
         ports = [each.port or _PORTS.get(each.scheme) for each in (one, other)]
@@ -105,7 +107,9 @@ class _Redirects(urllib.request.HTTPRedirectHandler):
         newurl: str,
     ) -> urllib.request.Request | None:
         if not newurl.startswith(("https://", "http://")):
-            raise urllib.error.HTTPError(newurl, code, f"a redirect to {newurl!r}", headers, fp)
+            raise urllib.error.HTTPError(
+                newurl, code, f"a redirect to {newurl!r}, which is not an HTTP or HTTPS URL", headers, fp
+            )
         following = super().redirect_request(req, fp, code, msg, headers, newurl)
         if following is None:
             return None
@@ -182,7 +186,8 @@ class RegistryHost:
 
     @cached_property
     def _opener(self) -> urllib.request.OpenerDirector:
-        """Created on first use, in the requesting thread, because loading the system's CAs is slow."""
+        """Return the urllib opener. It is created on first use, in the requesting thread, because loading the system's
+        CAs is slow."""
         tls = urllib.request.HTTPSHandler(context=_tls_context(self.host, unverified=self._unverified))
         proxy = urllib.request.ProxyHandler({}) if self._local else _Proxy(self._access)
         return urllib.request.build_opener(tls, _Redirects(), proxy)
@@ -265,11 +270,14 @@ class RegistryHost:
         """Get a token from the service that the registry names, by Docker's token protocol."""
         realm = parameters.get("realm", "")
         if not realm.startswith(("https://", "http://")):
-            raise Unavailable(f"registry {self.host} sent no usable token service ({realm!r})")
+            raise Unavailable(
+                f"registry {self.host} sent no usable token service address ({realm!r}), so the client "
+                "cannot log in"
+            )
         if self._credentials and not self._unverified and not realm.startswith("https://"):
             raise Unavailable(
-                f"registry {self.host} wants its login sent to {realm}, unencrypted: nothing was sent. To "
-                "allow it, run `pyswarm node update --insecure-registry-add`"
+                f"registry {self.host} wants its login sent to {realm}, unencrypted: the credentials were "
+                "not sent. To allow it, run `pyswarm node update --insecure-registry-add`"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
         _, body = self._open(self._token_request(realm, query))

@@ -69,7 +69,8 @@ async def unpacked(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMess
 
 @dataclass(slots=True)
 class _Run:
-    """A batch that is being merged into a stream. Its first lines may already have been taken."""
+    """A batch of log lines that is being merged with other logs by time. Its first lines may already have been
+    taken."""
 
     message: LogMessage
     lines: list[bytes] = field(init=False)
@@ -79,7 +80,8 @@ class _Run:
         self.lines = self.message.lines.split(b"\n") if self.message.lines else []
 
     def taken(self, limit: int | None, moments: Moments) -> LogMessage:
-        """Take the lines up to the time `limit`, but at least one; without a limit, take all."""
+        """Remove and return the batch's lines up to the time `limit`, but at least one line. Without a limit, return
+        all lines."""
         start, end = self.at, len(self.lines)
         if limit is not None and end:
             end = bisect_right(self.lines, limit, start + 1, key=lambda line: _nanos(line, moments))

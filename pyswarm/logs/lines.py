@@ -46,8 +46,8 @@ def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "")
 
 
 async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], list[Task]]:
-    """Resolve names to services and tasks; a stack's name stands for its services. Raises Conflict if the log driver is
-    `none`."""
+    """Resolve names to the services and tasks whose logs to show; a stack's name stands for all its services. Raises
+    Conflict if a named service or task has the log driver `none`."""
     services: list[Service] = []
     tasks: list[Task] = []
     for name in names:
@@ -57,7 +57,10 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
             continue
         service, task = await find(client, name)
         if _silent(service.spec.task if service else task.spec if task else None):
-            raise Conflict(f"{name}: configured logging driver does not support reading: it is none")
+            raise Conflict(
+                f"{name}: configured logging driver does not support reading: the driver is `none`, which "
+                "keeps no logs"
+            )
         services += [service] if service else []
         tasks += [task] if task else []
     return services, tasks

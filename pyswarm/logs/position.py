@@ -38,7 +38,8 @@ class Position:
         self._first: dict[tuple[str, str], LogMessage] = {}
         """The first delivered line, by task and stream."""
         self._tails: dict[tuple[str, str], LogMessage] = {}
-        """The same, for streams where the delivered lines may be the end of one write or the start of a later one."""
+        """The first delivered line, by task and stream, for streams where `--tail` may have cut into a group of lines
+        with the same timestamp."""
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
@@ -73,9 +74,12 @@ class Position:
         return True
 
     def _before_the_tail(self, key: tuple[str, str], message: LogMessage) -> bool:
-        """Return whether a repeated line precedes the delivered tail. A tail can start anywhere among lines with one
-        timestamp, and ends with the last of them; so if these start with a different line than was delivered first,
-        none of them is new. Identical lines cannot be distinguished."""
+        """Return whether a line that is received again after resuming comes before the first line that `--tail`
+        delivered.
+
+        A tail can start anywhere in a group of lines with one timestamp, and always includes the group's last line. So
+        if the resent group starts with a different line than the one delivered first, none of its lines is new.
+        Identical lines cannot be distinguished."""
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False

@@ -19,7 +19,8 @@ class ChangeNotifier:
     """Listens for events until it is closed."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
-        """Each stream from `events` must start with an event, so that earlier changes are not missed."""
+        """`events` opens an event stream. Each stream must start with an event, so that changes made before it was
+        opened are not missed."""
         self._heard = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")
@@ -43,5 +44,5 @@ class ChangeNotifier:
         await self._listening.end()
 
 
-# Names from earlier releases.
+# Aliases for the names that earlier releases used.
 News = ChangeNotifier

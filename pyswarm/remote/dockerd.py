@@ -19,7 +19,8 @@ Json = Any
 
 _ERRORS: dict[int, type[PyswarmError]] = {400: Invalid, 404: NotFound, 409: Conflict}
 _TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10, sock_read=3600)
-"""Stopping a container, measuring volumes and saving an image all take long before the first byte."""
+"""The timeout of requests to Docker. It is long, because stopping a container, measuring volumes and saving an image
+all take long before the first byte."""
 _CHUNK = 256 * 1024
 
 
@@ -53,7 +54,9 @@ def decoded(body: bytes) -> Json:
     try:
         return json.loads(body) if body else None
     except ValueError:
-        raise Unavailable("the program at Docker's socket does not speak the Engine API") from None
+        raise Unavailable(
+            "the program at Docker's socket does not speak the Engine API: its response is not JSON"
+        ) from None
 
 
 def filtered(path: str, **filters: str) -> str:

@@ -75,7 +75,8 @@ async def ask(
 async def ask_streaming(
     client: Client, asked: NodeRequest[Answer], write: Callable[[bytes], object], *, node: str = ""
 ) -> Answer:
-    """Like `ask`, for a command that sends data before its result. Each chunk is passed to `write`."""
+    """Send a command to a node's agent like `ask`, for a command that streams data before its result. Each chunk is
+    passed to `write`."""
     async with aclosing(_replies(client, asked.command(node))) as replies:
         async for reply in replies:
             if reply.kind == "data":
@@ -93,8 +94,9 @@ async def converse(
     node: str = "",
     say: Say = _silent,
 ) -> Answer:
-    """Like `ask`, for a command whose input depends on the data that the agent sends. `dialogue` yields the input, and
-    is given a function that returns the agent's next message. Raises the agent's error or the dialogue's."""
+    """Send a command to a node's agent like `ask`, for a command whose input depends on the data that the agent sends.
+    `dialogue` yields the input, and is given a function that returns the agent's next message. Raises the error of the
+    agent or of `dialogue`."""
     import asyncio
 
     from pyswarm.concurrency import run_concurrently, until_first
@@ -156,7 +158,8 @@ async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> 
 async def named_pieces(
     client: Client, asked: NodeRequest[Any], *, node: str = ""
 ) -> AsyncGenerator[tuple[str, bytes]]:
-    """Like `pieces`, with the name of the part that each belongs to."""
+    """Stream the data that a node's agent responds with, as (name, chunk) pairs. The name says which file or part the
+    chunk belongs to."""
     async with aclosing(_replies(client, _command(node, asked))) as replies:
         async for reply in replies:
             if reply.kind == "data":
@@ -210,7 +213,8 @@ async def _replies(
 
 
 def packed(container: Task) -> str:
-    """Encode a standalone container as a command argument: a task for its next run, with the container's id."""
+    """Encode a standalone container as an argument for a node command. It is serialized as the task for its next run,
+    with the container's id."""
     return base64.b64encode(wire.to_bytes(container)).decode()
 
 
@@ -219,7 +223,7 @@ def unpacked(text: str) -> Task:
     try:
         return wire.from_bytes(Task, base64.b64decode(text))
     except (ValueError, DecodeError):
-        raise Invalid("container: not a valid encoded task") from None
+        raise Invalid("the command's argument `container` is not a valid encoded task") from None
 
 
 async def chosen(client: Client, name: str) -> str:

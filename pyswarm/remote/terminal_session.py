@@ -96,5 +96,5 @@ async def running_task(client: Client, name: str) -> Task:
     return task
 
 
-# Names from earlier releases.
+# Aliases for the names that earlier releases used.
 Person = TerminalUser

@@ -1,10 +1,9 @@
-"""The gate through which every client deletes volumes: the command line, the web UI and the Engine API.
+"""The one place through which every client deletes volumes: the command line, the web UI and the Engine API.
 
-The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted.
-This module adds what neither of them knows: which node holds the only copy, which volumes a service will mount again,
-and what a command is about to delete. `pyswarm.status.data_loss` has the rules. Removals that no user asked for do not
-pass through here: they go to the node's trash (`node_agent.volumes.uses.VolumeUses.discard`).
-"""
+The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted. This
+module adds what neither of them knows: which node holds the only copy, which volumes a service will mount again, and
+what a command is about to delete. `pyswarm.status.data_loss` has the rules. Removals that no user asked for do not pass
+through here: they go to the node's trash (`node_agent.volumes.uses.VolumeUses.discard`)."""
 
 from __future__ import annotations
 
@@ -83,7 +82,8 @@ class NodePrune:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PrunePlan:
-    """What a prune is going to delete. `carry_out` deletes nothing else, whatever has become unused since."""
+    """The volumes that a prune is going to delete. `carry_out` deletes only these, even if other volumes have become
+    unused since."""
 
     records: Sequence[Volume]
     nodes: Sequence[NodePrune]
@@ -133,7 +133,8 @@ async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "
 async def carry_out(
     client: Client, plan: PrunePlan, trying: Callable[[], AbstractContextManager[object]]
 ) -> Pruned:
-    """Delete the plan's volumes, except those that have come into use. `trying` wraps the removal of each record."""
+    """Delete the volumes in a prune plan, except those that have come into use since. The removal of each volume's
+    record runs inside the context manager `trying()`, which can handle its error."""
     deleted: list[str] = []
     for volume in plan.records:
         with trying():
@@ -143,7 +144,7 @@ async def carry_out(
     reclaimed = 0
     for each in plan.nodes:
         if only := sorted(each.delete.difference(needed)):
-            # Agents of 0.2.0 ignore `only`, and go by `keep`.
+            # Agents of 0.2.0 ignore `only`, and delete everything that is not in `keep`.
             asked = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
             done = await node_client.ask(client, asked, node=each.node.id)
             deleted += done["deleted"]

@@ -1,4 +1,4 @@
-"""The trash of all nodes, as clients see it."""
+"""Lists, restores and deletes the removed volumes that nodes keep in their trash."""
 
 from __future__ import annotations
 
@@ -80,8 +80,8 @@ def find(entries: Sequence[TrashedVolume], id: str) -> TrashedVolume:
 
 
 async def restore(client: Client, entry: TrashedVolume, name: str = "") -> str:
-    """Turn an entry into a named volume whose home is the entry's node, and return its name. Raises Conflict if a
-    volume called `name` exists."""
+    """Restore a trash entry as a named volume whose home is the entry's node, and return the volume's name. Raises
+    Conflict if a volume called `name` exists."""
     taken = {each.spec.name for each in await client.volumes()}
     name = name or (entry.name if entry.name and entry.name not in taken else f"restored-{entry.id}")
     if name in taken:
@@ -94,5 +94,5 @@ async def restore(client: Client, entry: TrashedVolume, name: str = "") -> str:
 
 
 async def delete(client: Client, entry: TrashedVolume) -> None:
-    """Delete an entry permanently."""
+    """Permanently delete an entry from a node's trash."""
     await node_client.ask(client, DeleteTrash(id=entry.id), node=entry.node.id)

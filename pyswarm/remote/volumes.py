@@ -31,12 +31,12 @@ class Copy:
     size: int | None = None
     """Bytes on disk, or None if not yet known."""
     writer: str = ""
-    """The last task that had it mounted for writing, such as `shop_db.1`."""
+    """The last task that had this copy mounted for writing, such as `shop_db.1`."""
     written_at: float = 0.0
     copied_at: float = 0.0
     """For a replica of another node's data, the point in time that it reflects."""
     open: bool = False
-    """Whether the writer still has it mounted."""
+    """Whether that last writing task still has the volume mounted."""
 
     def use(self, volume: Volume) -> str:
         """Return a short label for this copy's role, or "" if it is the copy that tasks use."""
@@ -101,10 +101,10 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
         now = await client.get(Volume, now.id)
     if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
         name = f"volume {now.spec.name}"
-        why = f"another change interrupted it; see `pyswarm why {now.spec.name}`"
+        why = f"another change to the volume interrupted it; see `pyswarm why {now.spec.name}`"
         if failure := move_failure(now):
             why = failure.argument("detail") if failure.argument("volume") == now.spec.name else failure.text
-        raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'is where it was'}: {why}")
+        raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'was not moved'}: {why}")
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker

@@ -12,8 +12,8 @@ LATEST = "latest"
 
 
 def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
-    """Return the backup whose id starts with `wanted`, or the newest that is not provisional for `latest`. `backups`
-    are sorted oldest first. Raises NotFound."""
+    """Return the backup whose id starts with `wanted`. For `latest`, return the newest backup, skipping provisional
+    ones (the first scheduled backups of a recreated volume). `backups` are sorted oldest first. Raises NotFound."""
     if wanted in ("", LATEST):
         found = ([each for each in backups if not each["provisional"]] or backups)[-1:]
     else:
@@ -27,8 +27,8 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
 
 
 def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: str) -> Mapping[str, Backup]:
-    """Return a backup of each volume, all of one moment: that of the backup `wanted` of the volume `named`. `latest` is
-    the newest moment that all have. Raises NotFound."""
+    """Return one backup for each volume of a consistency group, all taken at the same time as the backup `wanted` of
+    the volume `named`. `latest` selects the newest time for which all volumes have a backup. Raises NotFound."""
     by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
     complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
     if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):
@@ -36,7 +36,8 @@ def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: st
     chosen = choose_backup(complete if wanted == LATEST and complete else backups[named], wanted)
     if lacking := [name for name, own in by_time.items() if chosen["time"] not in own]:
         raise NotFound(
-            f"{', '.join(lacking)} has no backup from the same moment as backup {chosen['id'][:8]} of {named}: choose "
-            f"another one, or restore only this volume with `pyswarm volume restore --only {named}`"
+            f"{', '.join(lacking)} has no backup from the same moment as backup {chosen['id'][:8]} of "
+            f"{named}: choose another backup, or restore only this volume with `pyswarm volume restore "
+            f"--only {named}`"
         )
     return {name: own[chosen["time"]] for name, own in by_time.items()}

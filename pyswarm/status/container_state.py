@@ -19,7 +19,7 @@ LIVE = ("running", "paused", "restarting")
 def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> State:
     """Return the state of a task's container. `task` is None for a standalone container that was never started.
 
-    `by_hand` marks a standalone container. `again` means that a new task follows if this one has ended."""
+    `by_hand` marks a standalone container. `again` means that the container will be restarted if it has exited."""
     if task is None:
         return "created"
     status = task.status

@@ -20,7 +20,8 @@ _SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/
 
 
 def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
-    """Return a test for whether a service mounts a volume of this name, now or when its tasks start again."""
+    """Return a predicate that tells whether any of the services mounts a volume of a given name, now or when its tasks
+    start again."""
     names: set[str] = set()
     patterns: list[re.Pattern[str]] = []
     for service in services:
@@ -47,7 +48,8 @@ def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Col
 
 
 def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
-    """Return the paths at which each task of a service gets an empty anonymous volume. The tasks report the image's."""
+    """Return the paths at which each task of a service gets an empty anonymous volume. The paths that the image
+    declares with `VOLUME` come from the tasks' status."""
     mounts = spec.task.container.mounts
     declared = {posixpath.normpath(path) for task in tasks for path in task.status.image_volumes}
     uncovered = declared - {posixpath.normpath(each.target) for each in mounts}
@@ -56,7 +58,8 @@ def anonymous_paths(spec: ServiceSpec, tasks: Iterable[Task]) -> list[str]:
 
 
 def bound_paths(spec: ServiceSpec) -> list[str]:
-    """Return the directories of the node that a replicated service can write to. They do not move with its tasks."""
+    """Return the host directories that a replicated service bind-mounts writable. Their data does not move with its
+    tasks to another node."""
     if not spec.mode.kind.startswith("replicated"):
         return []
     binds = (each for each in spec.task.container.mounts if each.type == "bind" and not each.read_only)
@@ -68,8 +71,8 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
 
 
 def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
-    """Resolve a name that several nodes share to the id of the one that is down, which a machine left behind when it
-    joined again. Any other `ref` is returned as it is. Raises Conflict if the name stays ambiguous."""
+    """Resolve a host name that several nodes share to the id of the node that is down. Such a record is left behind
+    when a machine joins again. Any other `ref` is returned unchanged. Raises Conflict if the name stays ambiguous."""
     namesakes = [node for node in nodes if (node.spec.name or node.description.hostname) == ref]
     if len(namesakes) < 2:
         return ref
@@ -103,7 +106,8 @@ def removal_warnings(
 
 
 def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
-    """Return a warning for a user who takes the volume from an unreachable home node; "" if no task can run there."""
+    """Return a warning for a user who moves the volume's home away from an unreachable node, which may still be writing
+    to it. Returns "" if no task can be running there."""
     home = next((node for node in nodes if node.id == volume.node_id), None)
     if home is not None:
         why = node_status(home.status)
@@ -125,7 +129,8 @@ def drain_notices(
     services: Sequence[Service],
     tasks: Sequence[Task],
 ) -> list[str]:
-    """Return what becomes of the data on a node that has just been drained. `tasks` are those that it ran."""
+    """Return messages that say what happens to the data on a node that has just been drained. `tasks` are the tasks
+    that it ran."""
     host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
     notices: list[str] = []
     for volume in (each for each in volumes if each.node_id == node.id):
@@ -139,7 +144,7 @@ def drain_notices(
             )
         elif volume.move is None:
             notices.append(
-                f"volume {name} stays on {host}: no service uses it. `pyswarm volume move` moves it"
+                f"volume {name} stays on {host}: no service uses it. To move it, run `pyswarm volume move`"
             )
     for service in services:
         own = [task for task in tasks if task.service_id == service.id and wanted(task)]

@@ -48,9 +48,9 @@ class Answer:
     well: bool
     """Whether the object is healthy."""
     said: tuple[str, ...]
-    """Sentences, the most important first."""
+    """The sentences of the diagnosis, the most important first."""
     todo: tuple[str, ...] = ()
-    """Advice."""
+    """What the user can do about the problem."""
     log_of: str = ""
     """The id of the task whose last log lines have the details; "" for none."""
     of_data: tuple[str, ...] = ()
@@ -104,7 +104,8 @@ def service(found: Service, cluster: Cluster) -> Answer:
 
 
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
-    """Like `service`, for a caller that already has the service's tasks and `health.progress_of` it."""
+    """Diagnose a service like `service` does, for a caller that already has the service's tasks and its progress
+    (`health.progress_of`)."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failed[0] if failed else None
@@ -167,7 +168,8 @@ def _failure(task: Task, cluster: Cluster) -> str:
 
 
 def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
-    """Describe what is missing and for how long, then give one sentence per reason, however many tasks share it."""
+    """Yield sentences that say how many of the service's tasks are missing and for how long, followed by one sentence
+    per reason, however many tasks share it."""
     lasting = f", for {_duration(cluster.now - state.since)}" if state.since else ""
     if found.spec.cron is not None:
         yield f"The scheduled job is failing{lasting}."
@@ -286,7 +288,8 @@ def node(found: Node, cluster: Cluster) -> Answer:
 
 
 def stack(name: str, cluster: Cluster) -> list[Answer]:
-    """Return the stack's services and volumes that need attention. Those that only wait for others come last."""
+    """Return the diagnoses of the stack's services and volumes that need attention. Services that only wait for other
+    services come last."""
     services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
     answers = [service(each, cluster) for each in services]
     answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
@@ -297,12 +300,16 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
 
 
 def repository(found: GitSource) -> Answer:
-    """A stack's repository needs attention while it is followed, and its newest commit cannot be deployed."""
+    """Diagnose a stack's git repository. It needs attention if the stack follows it and its newest commit cannot be
+    fetched or deployed."""
     name, url = found.id, found.settings.url
     if not found.settings.follow or found.paused or not (found.trouble or found.failure):
-        return Answer(about=name, well=True, said=(f"It is deployed from {url}.",))
+        return Answer(about=name, well=True, said=(f"The stack is deployed from {url}.",))
     if found.trouble:
-        said, todo = f"It cannot follow its repository: {found.trouble}", "The next check tries again."
+        said, todo = (
+            f"The stack cannot follow its repository: {found.trouble}",
+            "The managers try again at their next check of the repository.",
+        )
     else:
         said = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
         todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
@@ -326,7 +333,8 @@ def everything(cluster: Cluster) -> list[Answer]:
 
 
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
-    """Return the unhealthy answers, or else `all_healthy`, followed by the healthy ones that have a notice."""
+    """Return the diagnoses worth showing: the unhealthy ones (or `all_healthy` if there are none), followed by the
+    healthy ones that have a notice."""
     notices = [each for each in answers if each.well and each.health.notice is not None]
     return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
 
@@ -335,7 +343,8 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
 
 
 def domain(found: Domain, cluster: Cluster) -> Answer:
-    """A domain whose service has no task is well: the service's own answer says whether that is a problem."""
+    """Diagnose a domain. It counts as healthy even if its service has no task, because the service's own diagnosis says
+    whether that is a problem."""
     said = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
     said = said or [f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."]
     if found.not_after > cluster.now:
@@ -350,7 +359,7 @@ def domain(found: Domain, cluster: Cluster) -> Answer:
 
 
 _FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
-    (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED, Code.PRUNE_FAILED), "It needs attention"
+    (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED, Code.PRUNE_FAILED), "The volume needs attention"
 )
 
 
@@ -390,7 +399,9 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         about=name,
         well=state.healthy,
         said=tuple(said)
-        or ("It has no home node: either each node has its own, or no task has written to it.",),
+        or (
+            "The volume has no home node: either each node has its own volume, or no task has written to it.",
+        ),
         todo=tuple(filter(None, (*(retry[kind] for kind in retried), _restore_advice(found, cluster)))),
         of_data=data,
         health=state,
@@ -404,7 +415,7 @@ def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
         yield f"The last snapshot froze its services for {seconds:.2f} s."
     home = cluster.known.node(found.node_id)
     if home is not None and lacks_reflinks(home):
-        yield f"On {home.description.volume_filesystem}, each snapshot freezes them {SLOW_FREEZE}."
+        yield f"On {home.description.volume_filesystem}, each snapshot freezes the volume's services {SLOW_FREEZE}."
 
 
 def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:
@@ -427,7 +438,10 @@ def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
         yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
     elif found.started_from:
         moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(found.started_from))
-        yield f"The volume {name} failed over to a copy from {moment}. It lacks later writes on its previous node."
+        yield (
+            f"The volume {name} failed over to a copy from {moment}. Writes made on its previous node after "
+            "that time are missing."
+        )
 
 
 def _restore_advice(found: Volume, cluster: Cluster) -> str:

@@ -29,7 +29,8 @@ from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
 
 Level = Literal["healthy", "converging", "warning", "unhealthy"]
-"""`converging`: a service is starting or updating, and nothing has failed. `warning`: a node has a minor finding."""
+"""How healthy an object is. `converging` means that a service is starting or updating, and nothing has failed.
+`warning` means that a node has a minor problem."""
 
 _FAILED_STATES = tuple(state.name.lower() for state in WENT_WRONG)
 
@@ -38,9 +39,9 @@ _FAILED_STATES = tuple(state.name.lower() for state in WENT_WRONG)
 class Health:
     level: Level
     reasons: tuple[Reason, ...] = ()
-    """Why it is not healthy, the most important first."""
+    """Why the object is not healthy, the most important reason first."""
     since: float = 0.0
-    """When it was last healthy; 0 if it is healthy now, or if that is unknown."""
+    """When the object was last healthy; 0 if it is healthy now, or if that is unknown."""
     notice: Reason | None = None
     """Something that users should know, but that needs no action."""
 
@@ -55,7 +56,7 @@ def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Know
 
 
 def of_service(service: Service, tasks: Sequence[Task], progress: Progress, known: Known) -> Health:
-    """Return the health of a service, given its own tasks and `progress_of` it."""
+    """Return the health of a service, given its own tasks and its progress (see `progress_of`)."""
     if service.spec.cron is not None:
         return _of_scheduled_job(tasks)
     notice = _automatic_rollback(service)
@@ -76,7 +77,8 @@ def _automatic_rollback(service: Service) -> Reason | None:
 
 
 def _down_since(tasks: Iterable[Task], known: Known) -> float:
-    """Return the earliest time since which a slot has had no lasting task; 0 if every slot has a running one."""
+    """Return the earliest time since which one of the service's slots (replicas) has had no task that kept running; 0
+    if every slot has a running task."""
     times: list[float] = []
     for slot in by_slot(tasks):
         nodes = [known.node(task.node_id) for task in slot if running(task)]
@@ -91,7 +93,8 @@ def _down_since(tasks: Iterable[Task], known: Known) -> float:
 
 
 def _of_scheduled_job(tasks: Sequence[Task]) -> Health:
-    """A scheduled job is unhealthy if a run cannot be placed, or if the last run that finished has failed."""
+    """Return the health of a cron job. It is unhealthy if a run cannot be scheduled, or if the last finished run has
+    failed."""
     if unplaced := next((task for task in tasks if fits_nowhere(task)), None):
         return Health(
             "unhealthy", tuple(filter(None, (task_error(unplaced.status),))), unplaced.meta.created_at
@@ -123,7 +126,8 @@ def of_task(task: Task, node: Node | None) -> Health:
 
 
 def of_node(node: Node) -> Health:
-    """A node is healthy if it is ready and has no findings, whatever its availability."""
+    """Return a node's health. It is healthy if it is ready and its health checks found no problem, whatever its
+    availability."""
     if node.status.state != NodeState.READY:
         return Health(
             "unhealthy", (node_status(node.status) or reason(Code.NODE_NOT_READY),), node.status.since
@@ -138,8 +142,8 @@ def of_node(node: Node) -> Health:
 
 
 def of_volume(volume: Volume, now: float = 0.0) -> Health:
-    """A volume is unhealthy while its copies or backups fail or are late. A lost home node shows in the services that
-    use it."""
+    """Return a volume's health. It is unhealthy while its replications or backups fail or are late. A lost home node is
+    reported for the services that use the volume instead."""
     reasons = tuple({**late(volume, now), **failures(volume)}.values())
     if not reasons:
         return Health("healthy")

@@ -62,17 +62,17 @@ def change_key(found: Reason | None) -> tuple[object, ...]:
 
 
 def hindrance(task: Task, now: float) -> str:
-    """Return the text of `blocking_reason`; "" if there is none."""
+    """Return why the task failed or cannot start yet, as text (see `blocking_reason`); "" if nothing blocks it."""
     return str(blocking_reason(task, now) or "")
 
 
 def waits_for(task: Task, now: float) -> str:
-    """Return the text of `pending_reason`; "" if there is none."""
+    """Return what the task is waiting for or working on, as text (see `pending_reason`); "" if there is nothing."""
     return str(pending_reason(task, now) or "")
 
 
 def why_ended(task: Task) -> str:
-    """Return the text of `end_reason`."""
+    """Return why a finished task stopped, as text (see `end_reason`)."""
     return end_reason(task).text
 
 

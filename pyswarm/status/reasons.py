@@ -38,7 +38,8 @@ def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason
 
 
 def no_suitable_node(refusals: Mapping[Reason, int]) -> Reason:
-    """Combine the reasons against each node, given with their number of nodes. The most frequent comes first."""
+    """Build the "no suitable node" reason from the reasons for which nodes were rejected, each given with its number of
+    nodes. The most frequent comes first."""
     counted = sorted(refusals.items(), key=lambda item: (-item[1], item[0].code, _values(item[0])))
     causes = (
         replace(each, arguments=(*each.arguments, Argument(name="nodes", value=str(count))))
@@ -112,7 +113,7 @@ def stop_first(status: UpdateStatus) -> Reason | None:
 def with_update_reason(
     status: UpdateStatus, new: Reason | None, note: Reason | None, now: float
 ) -> UpdateStatus:
-    """Set the update's reason and its stop-first note."""
+    """Return the update status with a new reason, and with the note (if any) that says why it stops old tasks first."""
     previous, previous_note = released.update(status)
     return replace(
         status,

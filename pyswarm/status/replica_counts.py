@@ -41,8 +41,8 @@ def _complete(task: Task | None) -> bool:
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
-    """Return the number of slots that were meant to run until they succeed, and did. A slot that should always run
-    counts as missing, even after it has used up its restarts."""
+    """Return the number of slots (replicas) whose task was meant to run once until it succeeds, and did. A slot that
+    should always run counts as missing instead, even after it has used up its restarts."""
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)

@@ -19,7 +19,8 @@ STABLE = 60.0
 REJECTIONS = 4
 """Consecutive failures after which a task that its node cannot even start is considered broken."""
 CRASHES = 5
-"""The same limit for a task that does start. It is higher, because the task may need another one to be ready."""
+"""Consecutive crashes after which a task that does start is considered broken. This is higher than `REJECTIONS`,
+because the task may be waiting for another service to become ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +95,8 @@ def after_end(task: Task, service: Service) -> Succession:
 
 
 def fails_each_time(task: Task, former: Task | None, now: float) -> bool:
-    """Return whether a task in its restart delay follows so many failures that it is unlikely to succeed. `former` is
-    the previous task in its slot."""
+    """Return whether a task that is waiting to restart has failed so often in a row that it is unlikely to succeed.
+    `former` is the previous task in its slot."""
     rejected = former is not None and former.status.state == TaskState.REJECTED
     return task.not_before > now and task.backoff >= (REJECTIONS if rejected else CRASHES)
 

@@ -15,9 +15,9 @@ MOST_NAMED = 5
 def notes_on_sockets(nodes: Collection[Node], services: Iterable[Service]) -> list[str]:
     """Return a warning for each global service that skips workers because they have no Docker socket."""
     return [
-        f"service {service.spec.name} mounts Docker's socket, which only managers have, so it does not run on "
-        f"{names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives containers "
-        "on a worker the socket, and with it control of the cluster"
+        f"service {service.spec.name} mounts Docker's socket, which only managers have, so it does not run "
+        f"on {names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives a "
+        "worker's containers access to the socket, and with it control of the cluster"
         for service in services
         if (names := _left_out(nodes, service))
     ]

@@ -1,8 +1,7 @@
 """Where the lifecycle of a standalone container differs from that of a Swarm task. Pure.
 
 A container from `docker run` or `docker compose up` is stored as a service with one task, but follows dockerd's rules.
-The managers and the agent ask here instead of testing for such a container themselves.
-"""
+The managers and the agent call these functions instead of testing for such a container themselves."""
 
 from __future__ import annotations
 

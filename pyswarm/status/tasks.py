@@ -64,12 +64,13 @@ def of_service(service: Service, tasks: Iterable[Task]) -> list[Task]:
 
 
 def wanted(task: Task) -> bool:
-    """Return whether the task has not been told to stop."""
+    """Return whether the task should be running or about to run, that is, its desired state does not tell it to
+    stop."""
     return task.desired_state <= TaskState.COMPLETE
 
 
 def live(task: Task) -> bool:
-    """Return whether the task is wanted and has not ended."""
+    """Return whether the task has neither been told to stop nor ended."""
     return wanted(task) and alive(task.status.state)
 
 
@@ -88,17 +89,20 @@ def fits_nowhere(task: Task) -> bool:
 
 
 def in_preflight(task: Task) -> bool:
-    """Return whether the task is about to take its predecessor's place, whose node is getting ready for it."""
+    """Return whether the task is about to replace an older task, whose node is running a preflight check for it
+    (pulling the image and checking the mounts)."""
     return task.waiting_reason is not None and task.waiting_reason.code == Code.PREFLIGHT
 
 
 def lost(node: Node | None) -> bool:
-    """Return whether the node is down or removed, so that its confirmations are not waited for."""
+    """Return whether the node is down or removed, so that it cannot be expected to confirm that its tasks have
+    stopped."""
     return node is None or node.status.state == NodeState.DOWN
 
 
 def age_order(task: Task) -> tuple[float, bool, str]:
-    """Sort key for a slot's tasks, oldest first. Among tasks created at the same time, the wanted one comes last."""
+    """Return the key that sorts a slot's tasks oldest first. Among tasks created at the same time, the one that has not
+    been told to stop comes last."""
     return task.meta.created_at, wanted(task), task.id
 
 

@@ -18,7 +18,8 @@ from pyswarm.validation.constraints import node_matches
 
 
 class Cluster(Protocol):
-    """The other inputs to the decision: the nodes, and the services that a service depends on."""
+    """The cluster state that is needed to decide whether a task is up to date: the nodes, and the services that its
+    service depends on."""
 
     def node(self, id: str) -> Node | None: ...
     def service_named(self, name: str) -> Service | None: ...
@@ -26,7 +27,8 @@ class Cluster(Protocol):
 
 @dataclass(slots=True)
 class Known:
-    """A `Cluster` for clients, filled with the nodes and services (by id) fetched from the managers."""
+    """A client-side implementation of `Cluster`, filled with the nodes and services (by id) fetched from the
+    managers."""
 
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])
     services: dict[str, Service] = field(default_factory=dict[str, Service])

@@ -14,7 +14,8 @@ SLOW_FREEZE = (
     "while the changed files are read (about a second per GiB, if cached); XFS and btrfs clone them instead"
 )
 COPY_GRACE, BACKUP_GRACE = 60.0, 600.0
-"""Seconds. A copy is late after two periods and its grace, a backup after one and a half periods and its grace."""
+"""Grace periods in seconds. A volume's replica is overdue after two replication intervals plus `COPY_GRACE`, and its
+backup after one and a half backup intervals plus `BACKUP_GRACE`."""
 
 
 def failures(volume: Volume) -> Mapping[str, Reason]:
@@ -30,8 +31,8 @@ def failures(volume: Volume) -> Mapping[str, Reason]:
 
 
 def late(volume: Volume, now: float) -> Mapping[str, Reason]:
-    """Return which of `backup` and `copy` are overdue, whether or not an attempt has failed. The oldest replica counts;
-    without any, the time runs from the last change of the record."""
+    """Return which of the volume's `backup` and `copy` are overdue, whether or not an attempt has failed. The oldest
+    replica decides; if there is none, the time counts from the last change of the volume's record."""
     spec, deadlines = volume.spec, dict[str, tuple[float, float]]()
     if spec.backup is not None and spec.backup.every:
         deadlines["backup"] = (volume.backups.at, 1.5 * spec.backup.every + BACKUP_GRACE)
@@ -58,7 +59,7 @@ def lacks_reflinks(node: Node) -> bool:
 
 
 def failing(volume: Volume) -> Mapping[str, str]:
-    """Return the texts of `failures`."""
+    """Return why the volume's last backup and last replication failed, as text (see `failures`)."""
     return {kind: why.text for kind, why in failures(volume).items()}
 
 

@@ -62,7 +62,7 @@ def _copies_missing(fields: Fields) -> str:
 
 
 def _volume_exclusive(fields: Fields) -> str:
-    volume = f"the volume {fields['volume']}" if fields["volume"] else "a slot's volume"
+    volume = f"the volume {fields['volume']}" if fields["volume"] else "a replica's own volume"
     return f"{volume} serves one task at a time"
 
 
@@ -125,10 +125,10 @@ TEXT: dict[str, Template] = {
     Code.CONTAINER_LOST: "task: the container is gone (the node was restarted)",
     Code.NODE_EXHAUSTED: "task: the node ran out of a resource: {detail}",
     Code.AGENT_ERROR: "agent error in step {step}: {detail}",
-    Code.NODE_REMOVED: "its node was removed",
-    Code.NODE_DOWN_TOO_LONG: "its node has been down for 24 hours",
+    Code.NODE_REMOVED: "the task's node was removed",
+    Code.NODE_DOWN_TOO_LONG: "the task's node has been down for 24 hours",
     Code.STOPPED: lambda fields: fields["message"] or f"exit code {fields['exit_code']}",
-    Code.EVICTED: "it was removed from its node, and its restart policy allows no replacement",
+    Code.EVICTED: "the task was removed from its node, and its restart policy allows no replacement",
     # Services and jobs.
     Code.NOT_RESTARTED: "{task}: {cause}",
     Code.LAST_RUN_FAILED: "the last run failed: {cause}",
@@ -136,7 +136,7 @@ TEXT: dict[str, Template] = {
     Code.SERVICE_FAILED: "service {service}: {cause}",
     Code.NOT_CONVERGED: _not_converged,
     Code.PRE_DEPLOY_FAILED: "the pre_deploy command of {service} failed: {cause}",
-    Code.PRE_DEPLOY_CANCELLED: "its job was removed",
+    Code.PRE_DEPLOY_CANCELLED: "the job that ran the command was removed",
     # Updates.
     Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0
     Code.UPDATE_COMPLETED: "update completed",  # Docker
@@ -161,13 +161,13 @@ TEXT: dict[str, Template] = {
     Code.COPY_FAILED: "{detail}",
     Code.FAILOVER_BLOCKED: "failover cannot take effect: {detail}",
     Code.BACKUP_FAILED: "{detail}",
-    Code.PRUNE_FAILED: "the backup was made, but old ones were not removed: {detail}",
+    Code.PRUNE_FAILED: "the backup was made, but old backups were not removed: {detail}",
     Code.PROTECTION_LATE: "its {kind} is overdue",
-    Code.VOLUME_UNPROTECTED: "each node has its own volume of this name, so none of them is protected",
+    Code.VOLUME_UNPROTECTED: "each node has its own volume of this name, so none of them is replicated or backed up",
     Code.MOVE_FAILED: "volume {volume}: {detail}",
     Code.MOVE_NODE_REMOVED: "node {node} was removed",
     Code.MOVE_NODE_UNREACHABLE: "node {node} is unreachable",
-    Code.RESTORE_CANCELLED: "it was cancelled by `volume update`",
+    Code.RESTORE_CANCELLED: "the restore was cancelled by `volume update`",
     # Domains and their certificates.
     Code.PROXY_PENDING: "waiting for the nodes' proxies",
     Code.PROXY_PROBLEM: "on {nodes}, {cause}",
@@ -208,12 +208,12 @@ TEXT: dict[str, Template] = {
     Code.SHUTTING_DOWN: "its machine is shutting down",
     Code.SHUT_DOWN: "its machine was shut down",
     Code.LEFT_CLUSTER: "it has left the swarm",
-    Code.MANAGER_UNREACHABLE: "the other managers cannot reach its manager",
+    Code.MANAGER_UNREACHABLE: "the other managers cannot reach the manager on this node",
 }
 
 MOVE_STEPS: Mapping[str, str] = {
     "copying": "copying the data while the services run",
-    "copied": "copied; waiting for the other volumes of its services",
+    "copied": "copied; waiting for the services' other volumes to be copied",
     "stopping": "stopping the services",
     "finishing": "finishing the copy while the services are stopped",
     "finished": "finished; starting the services",
@@ -268,7 +268,7 @@ _START_NODES = "Start the nodes that are down. See `pyswarm node ls` and `pyswar
 def _exit_advice(fields: Fields) -> str:
     by_exit_code = {
         "127": _NOT_IN_IMAGE,
-        "137": f"It was killed, possibly for lack of memory. {_MORE_MEMORY}",
+        "137": f"The container was killed, possibly for lack of memory. {_MORE_MEMORY}",
     }
     return by_exit_code.get(fields["exit_code"], f"Check its logs with `pyswarm logs {fields['name']}`.")
 
@@ -307,14 +307,16 @@ ADVICE: Mapping[str, Template] = {
     Code.NODE_DRAINED: _ACTIVATE,
     Code.NODE_PAUSED: _ACTIVATE,
     Code.NODE_UNHEALTHY: "Find the node's problem with `pyswarm doctor --all`.",
-    Code.VOLUME_ELSEWHERE: "The node that holds the volume must be up. `pyswarm volume inspect {volume}` names it.",
+    Code.VOLUME_ELSEWHERE: (
+        "The node that holds the volume must be up. `pyswarm volume inspect {volume}` shows which node that is."
+    ),
     Code.HOST_PORT_IN_USE: "Publish another port, or run no more replicas than there are nodes.",
     Code.NODE_DOWN: _START_NODES,
     Code.NODE_DISCONNECTED: _START_NODES,
     Code.NODE_NOT_READY: _START_NODES,
     Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
-    Code.PROXY_NOT_INSTALLED: "Install it on the node with `pyswarm doctor --fix`.",
+    Code.PROXY_NOT_INSTALLED: "Install HAProxy on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
     Code.PROXY_NEEDS_UPGRADE: "Upgrade all nodes with `pyswarm upgrade`.",
     Code.ADDRESS_TAKEN: "Remove the domain from one of the two services.",
@@ -328,7 +330,7 @@ ADVICE: Mapping[str, Template] = {
     Code.CA_UNREACHABLE: "Check that the managers can reach the CA, and its URL in `pyswarm domain acme`.",
     Code.CA_UNTRUSTED: "For a private CA, give its root with `pyswarm domain acme --cacert FILE`.",
     Code.CA_NEEDS_BINDING: "Set the account's key with `pyswarm domain acme --eab-key-id ID --eab-secret SECRET`.",
-    Code.SECRET_MISSING: "Create it with `pyswarm secret create {secret} FILE`.",
+    Code.SECRET_MISSING: "Create the secret with `pyswarm secret create {secret} FILE`.",
     Code.CERTIFICATE_UNUSABLE: "Deploy a secret with a valid certificate for {name} and its key, in PEM.",
     Code.CERTIFICATE_EXPIRING: _expiry_advice,
     Code.CERTIFICATE_EXPIRED: _expiry_advice,

@@ -1,6 +1,6 @@
 """Finds out which task's container is at the other end of a Unix socket.
 
-The answer only narrows what a caller is shown; it grants nothing. A local caller is recognized by its cgroup. A manager
+The result only narrows what a caller is shown; it grants nothing. A local caller is recognized by its cgroup. A manager
 that relays a worker's connection puts the task's id into the address of its own end."""
 
 from __future__ import annotations
@@ -34,7 +34,8 @@ def task_in(cgroups: str) -> str:
 
 
 def socket_for(task_id: str) -> socket.socket:
-    """Return an unconnected socket for which `calling_task` will answer `task_id`."""
+    """Return an unconnected socket whose address encodes `task_id`, so that the server's `calling_task` attributes the
+    connection to that task."""
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     connection.setblocking(False)
     if re.fullmatch(_ID, task_id):

@@ -26,13 +26,15 @@ CHUNK = 64 * 1024
 BACKLOG = 128
 _CREDENTIALS = struct.Struct("3i")
 _SO_PEERGROUPS = 59
-"""Linux 4.13; not in Python's socket module."""
+"""The socket option that returns a peer's supplementary groups. Linux has it since 4.13, but Python's socket module
+does not define it."""
 _LARGEST_OPTION = 1024
 """The largest option, in bytes, that Python's getsockopt can read."""
 
 
 class LocalSocket:
-    """Listens on `path`, forwards to `inner`."""
+    """Listens on the Unix socket `path`, and forwards the connections of permitted users to gRPC's root-only socket
+    `inner`."""
 
     def __init__(self, path: Path, inner: Path, group: str) -> None:
         self._path = path
@@ -130,7 +132,12 @@ def lets_in(connection: socket.socket, group: int | None) -> bool:
     pid, uid, gid = peer_credentials(connection)
     if uid == 0 or (group is not None and group in {gid, *peer_groups(connection)}):
         return True
-    log.warning("refused user %d (process %d) on %s", uid, pid, connection.getsockname())
+    log.warning(
+        "refused a connection from user %d (process %d) on %s: only root and the socket's group may connect",
+        uid,
+        pid,
+        connection.getsockname(),
+    )
     return False
 
 

@@ -1,4 +1,4 @@
-"""The base of all dataclasses in the contract, which preserve unknown fields written by a newer version.
+"""The base class of all API and stored dataclasses, which preserves unknown fields written by a newer version.
 
 During a rolling upgrade an older manager may lead, and rewrite objects in which a newer manager or client has set
 fields that it does not know. Dropping them would lose them for everyone, so they are kept next to the known fields
@@ -20,8 +20,9 @@ else:
     _Class = TypeVar("_Class", bound=type)
 
     def dataclass(*, frozen: bool, slots: bool, kw_only: bool) -> Callable[[_Class], _Class]:
-        """A lazy `dataclasses.dataclass` for messages, of which every command imports two hundred and uses ten. A
-        class's constructor and field list are generated on first use; the shared parts are in `Message`."""
+        """A lazy replacement for `dataclasses.dataclass`. Every command imports two hundred message classes and uses
+        ten, so a class's constructor and field list are generated only on first use. The shared parts are in
+        `Message`."""
         assert frozen and slots and kw_only, "messages are frozen, slotted and keyword-only"
         return _with_slots
 

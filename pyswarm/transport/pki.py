@@ -56,14 +56,14 @@ _UNITS: Mapping[Role, str] = {
     "user": "swarm-user",
 }
 PEOPLE: frozenset[Role] = frozenset({"client", "user"})
-"""The roles whose certificates are for the command line, and are never used by a server."""
+"""The certificate roles for command-line clients. Their certificates are never used by a server."""
 _ROLES: Mapping[str, Role] = {unit: role for role, unit in _UNITS.items()}
 _TOKEN_PREFIX = "SWMTKN"
 _TOKEN_VERSION = "1"
 _DIGEST_LENGTH = 50
-"""256 bits in base 36."""
+"""The length of a join token's CA digest: 256 bits in base 36."""
 _SECRET_LENGTH = 25
-"""128 bits in base 36."""
+"""The length of a join token's secret: 128 bits in base 36."""
 
 
 # --------------------------------------------------------------------------------------- keys and names
@@ -94,7 +94,7 @@ def _load_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
     except (ValueError, TypeError) as error:
         raise Invalid(f"not a private key in PEM form: {error}") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey):
-        raise Invalid("the private key is not an ECDSA key: only those are supported")
+        raise Invalid("the private key is not an ECDSA key: only ECDSA keys are supported")
     return key
 
 
@@ -179,7 +179,7 @@ def cross_sign(new_root: bytes, old: KeyPair, now: float) -> bytes:
         )
     public = target.public_key()
     if not isinstance(public, ec.EllipticCurvePublicKey):
-        raise Invalid("the new root's key is not an ECDSA key: only those are supported")
+        raise Invalid("the new root's key is not an ECDSA key: only ECDSA keys are supported")
     life = min(target.not_valid_after_utc, issuer.not_valid_after_utc).timestamp() - now
     name = _subject_key_id(target)
     builder = _authority(target.subject, issuer.subject, public, now, life, path_length=0, key_id=name)
@@ -198,7 +198,7 @@ def _subject_key_id(certificate: x509.Certificate) -> bytes:
     except x509.ExtensionNotFound:
         public = certificate.public_key()
         if not isinstance(public, ec.EllipticCurvePublicKey):
-            raise Invalid("the CA's key is not an ECDSA key: only those are supported") from None
+            raise Invalid("the CA's key is not an ECDSA key: only ECDSA keys are supported") from None
         return x509.SubjectKeyIdentifier.from_public_key(public).digest
 
 
@@ -215,8 +215,8 @@ def key_id(root: bytes | str) -> str:
 
 
 def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
-    """Return the `key_id` of the CA that signed a certificate (PEM): the one that it states, else that of the trusted
-    root that signed it, else ""."""
+    """Return the key id of the CA that signed a certificate (PEM). That is the authority key id in the certificate or,
+    if it has none, the id of the trusted root that signed it. Returns "" if neither is found."""
     leaf = load_certificates(certificate)[0]
     with contextlib.suppress(x509.ExtensionNotFound):
         said = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
@@ -275,15 +275,17 @@ def _check_authority(certificate: x509.Certificate) -> None:
     extensions = _extensions(certificate)
     constraints = extensions.get(x509.BasicConstraints)
     if not isinstance(constraints, x509.BasicConstraints) or not constraints.ca:
-        raise Invalid("the certificate is not a CA's: it lacks basicConstraints CA:TRUE")
+        raise Invalid("the certificate is not a CA's certificate: it lacks basicConstraints CA:TRUE")
     usage = extensions.get(x509.KeyUsage)
     if isinstance(usage, x509.KeyUsage) and not usage.key_cert_sign:
         raise Invalid("the CA may not sign certificates: its keyUsage lacks keyCertSign")
     public = certificate.public_key()
     if not isinstance(public, ec.EllipticCurvePublicKey):
-        raise Invalid("the CA's key is not an ECDSA key: only those are supported")
+        raise Invalid("the CA's key is not an ECDSA key: only ECDSA keys are supported")
     if not isinstance(public.curve, ec.SECP256R1 | ec.SECP384R1 | ec.SECP521R1):
-        raise Invalid(f"the CA's key is of the curve {public.curve.name}: use P-256, P-384 or P-521")
+        raise Invalid(
+            f"the CA's key uses the unsupported curve {public.curve.name}: use P-256, P-384 or P-521"
+        )
     purposes = extensions.get(x509.ExtendedKeyUsage)
     needed = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH}
     if isinstance(purposes, x509.ExtendedKeyUsage) and not (
@@ -441,14 +443,15 @@ def check_cross_signed(certificate: bytes, root: bytes | str, request: bytes) ->
     PermissionDenied."""
     crossed, issuer = load_certificates(certificate)[0], load_certificates(root)[0]
     if not is_for(certificate, request) or not _signed_by(crossed, issuer):
-        raise PermissionDenied("it did not cross-sign the new root with the current one")
+        raise PermissionDenied("the external CA did not cross-sign the new root with the current root")
     _check_authority(crossed)
 
 
 def issue(
     root: KeyPair, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> KeyPair:
-    """Generate a key and its certificate, for a node that is itself the CA and for command-line contexts."""
+    """Generate a key and sign a certificate for it with the root. This is used for the first manager, which is itself
+    the CA, and for command-line contexts."""
     key = new_key()
     return KeyPair(sign(root, create_request(key, subject.node_id), subject, now, life, chain), key)
 
@@ -492,7 +495,7 @@ def identity(certificate: bytes | str | x509.Certificate) -> Identity:
     role = _ROLES.get(_attribute(certificate, NameOID.ORGANIZATIONAL_UNIT_NAME))
     if not node or role is None:
         name = certificate.subject.rfc4514_string()
-        raise PermissionDenied(f"the certificate of {name!r} is not a swarm node's or client's")
+        raise PermissionDenied(f"the certificate of {name!r} does not belong to a swarm node or client")
     return Identity(
         node,
         role,
@@ -548,7 +551,8 @@ def _signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
 
 
 def renewal_time(who: Identity, chance: float) -> float:
-    """Return when to renew: `chance` (0 to 1) of the way from 50% to 80% of the certificate's lifetime."""
+    """Return when to renew a certificate: at a point between 50% and 80% of its lifetime, chosen by the random number
+    `chance` (0 to 1)."""
     part = RENEW_FROM + (RENEW_TO - RENEW_FROM) * chance
     return who.not_before + (who.not_after - who.not_before) * part
 
@@ -588,12 +592,12 @@ def parse_token(text: str) -> JoinToken:
     """Parse a join token. Raises Invalid with the problem, never quoting the secret."""
     parts = text.strip().split("-")
     if parts[0] != _TOKEN_PREFIX or len(parts) != 4:
-        raise Invalid("not a join token: it has the form SWMTKN-1-<digest>-<secret>; copy it whole")
+        raise Invalid("not a join token: it has the form SWMTKN-1-<digest>-<secret>; copy the whole token")
     _, version, digest, secret = parts
     if version != _TOKEN_VERSION:
         raise Invalid(f"the join token is of version {version!r}: this pyswarm knows version 1 only")
     if len(digest) != _DIGEST_LENGTH or len(secret) != _SECRET_LENGTH:
-        raise Invalid("the join token is cut short or damaged: copy it whole")
+        raise Invalid("the join token is cut short or damaged: copy the whole token")
     if not re.fullmatch("[0-9a-z]*", digest + secret):
         raise Invalid("the join token contains invalid characters: copy it again")
     return JoinToken(digest, secret)

@@ -65,18 +65,18 @@ KIND_KEY = "pyswarm-error-kind"
 FORWARDED_KEY = "pyswarm-forwarded"
 """Metadata that marks a call as forwarded by another manager."""
 FOR_KEY = "pyswarm-for"
-"""Metadata of a call made on another's behalf: `role node cluster` from the original caller's certificate, or `session
-TOKEN` for a user signed in to the web UI."""
+"""The metadata key for a call made on behalf of another caller. Its value is `role node cluster` from the original
+caller's certificate, or `session TOKEN` for a user signed in to the web UI."""
 BY_KEY = "pyswarm-by"
-"""Metadata of such a call: the original caller's name, percent-encoded."""
+"""The metadata key for the original caller's name, percent-encoded, in a call made on their behalf."""
 UNTRUSTED = "CERTIFICATE_VERIFY_FAILED"
-"""Appears in gRPC's error when it does not trust the server's certificate."""
+"""The text that appears in gRPC's error when it does not trust the server's certificate."""
 NOT_CONNECTED = "failed to connect"
 """The start of gRPC's message when no connection could be made. gRPC has no separate status code for this."""
 MAX_MESSAGE = 32 * 1024 * 1024
-"""In bytes. A deploy of a thousand services takes about 1 MiB."""
+"""The maximum size of a gRPC message in bytes. A deploy of a thousand services takes about 1 MiB."""
 MAX_METADATA = 64 * 1024
-"""In bytes. An error's text is sent in the metadata, percent-encoded."""
+"""The maximum size of a call's metadata in bytes. An error's text is sent in the metadata, percent-encoded."""
 MAX_TEXT = 4_000
 """Maximum characters in an error's text. Each takes at most twelve bytes on the wire."""
 AFTERWARDS = 1.0
@@ -196,7 +196,7 @@ def _original(metadata: Mapping[str, str]) -> Peer:
     if role == "session":
         return Peer("user", session=node_id)
     if role not in ("anyone", "worker", "manager", "admin", "user"):
-        raise PermissionDenied(f"a call cannot be forwarded for the role {role!r}")
+        raise PermissionDenied(f"a call cannot be forwarded on behalf of a caller with the role {role!r}")
     return Peer(role, unquote(node_id), cluster_id, by=unquote(metadata.get(BY_KEY, "")))
 
 
@@ -342,7 +342,7 @@ def _as_ours() -> Generator[None]:
         task = asyncio.current_task()
         if task is None or task.cancelling():
             raise
-        raise Unavailable("the connection was closed before the answer came") from None
+        raise Unavailable("the connection was closed before the answer came from the server") from None
 
 
 class Stub:
@@ -460,8 +460,9 @@ class _Requests:
 
 
 class _End:
-    """Records how the server ended a call. If that happens while a message is being sent, gRPC's asyncio client reports
-    a send failure before or instead of it (https://github.com/grpc/grpc/issues/36066)."""
+    """Records the status with which the server ended a streaming call. If the server ends it while a message is being
+    sent, gRPC's asyncio client reports a send failure before or instead of that status
+    (https://github.com/grpc/grpc/issues/36066)."""
 
     def __init__(self, call: Any) -> None:
         self._said: grpc.aio.AioRpcError | None = None
@@ -477,7 +478,8 @@ class _End:
             self._heard.set()
 
     async def behind(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
-        """Return the real error behind this one, or None if the call succeeded."""
+        """Return the server's real error if gRPC reported only a failure to send. Returns None if the call in fact
+        succeeded."""
         if error.details() != _NOT_SENT:
             return error
         with contextlib.suppress(TimeoutError):

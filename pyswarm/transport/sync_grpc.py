@@ -20,13 +20,13 @@ from pyswarm.transport import wire
 T = TypeVar("T")
 
 LARGEST_REQUEST = 48 * 1024
-"""In bytes. A server accepts 64 KiB before flow control is needed."""
+"""The maximum size of a request in bytes. A server accepts 64 KiB before flow control is needed."""
 _FRAME = 16 * 1024
 _DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 0, 1, 3, 4, 6, 7, 9
 _END_STREAM, _ACK, _END_HEADERS, _PADDED, _PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
 _NO_TABLE, _NO_PUSH, _WINDOW = (1, 0), (2, 0), (4, 2**31 - 1)
-"""Settings: no dynamic header table, so headers never refer to one; no push; and a window large enough for any
-response."""
+"""HTTP/2 settings that this client sends: no dynamic header table, so headers never refer to one; no server push; and a
+window large enough for any response."""
 
 
 class NotUnderstood(Exception):
@@ -46,7 +46,7 @@ class LocalStub:
     async def unary(self, name: str, request: object, *, timeout: float | None = None) -> Any:
         answers = [*self._call(name, [request], timeout or self._timeout)]
         if len(answers) != 1:
-            raise NotUnderstood(f"{len(answers)} responses to one request")
+            raise NotUnderstood(f"the manager sent {len(answers)} responses to one request")
         return answers[0]
 
     async def stream(self, name: str, request: object) -> AsyncIterator[Any]:
@@ -81,7 +81,10 @@ class LocalStub:
         packed = (wire.to_bytes(request) for request in requests)
         data = b"".join(struct.pack(">BI", 0, len(each)) + each for each in packed)
         if len(data) > LARGEST_REQUEST:
-            raise NotUnderstood("a request of this size needs flow control")
+            raise NotUnderstood(
+                "the request is too large to send without HTTP/2 flow control, which this client does not "
+                "implement"
+            )
         try:
             connection = self._connection(len(data))
             try:
@@ -152,7 +155,7 @@ class _Connection:
                 self._socket.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
             elif kind in (_RESET, _GOAWAY):
                 break
-        raise Unavailable("the connection was closed before the answer came")
+        raise Unavailable("the connection was closed before the answer came from the server")
 
 
 def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
@@ -189,7 +192,9 @@ def _split(body: bytes) -> tuple[list[bytes], bytes]:
     found: list[bytes] = []
     while len(body) >= 5 and len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
         if body[0]:
-            raise NotUnderstood("a compressed message")
+            raise NotUnderstood(
+                "the response has a compressed gRPC message, which this client does not support"
+            )
         found.append(body[5:end])
         body = body[end:]
     return found, body

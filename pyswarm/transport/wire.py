@@ -132,7 +132,7 @@ def wrappers(file: str) -> dict[str, str]:
 
 _MANY_PORTS = 100
 _PORT_LISTS = 8
-"""How many lists of at least _MANY_PORTS ports are cached."""
+"""The number of long port lists (at least `_MANY_PORTS` ports) whose encoding is cached."""
 _decoded_ports: dict[tuple[bytes, ...], tuple[PortConfig, ...]] = {}
 """Long lists of ports, by the encodings of their elements."""
 _encoded_ports: dict[int, tuple[object, list[bytes]]] = {}
@@ -180,8 +180,8 @@ def _fill_list(name: str, item: Any) -> Callable[[Any, Any], None]:
 
 
 def _fill_ports(name: str) -> Callable[[Any, Any], None]:
-    """Every task of a service has the service's ports, of which a media server has thousands. A long list is therefore
-    encoded once."""
+    """Return a function that writes a list of ports into a protobuf message, encoding a long list only once. Every task
+    of a service carries the service's ports, and a media server has thousands."""
     fill_each = _fill_list(name, PortConfig)
 
     def fill(message: Any, value: Any) -> None:
@@ -276,8 +276,9 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
 
 
 def _read_ports(messages: Any) -> tuple[PortConfig, ...]:
-    """Decode a long list of ports once. All tasks then share one tuple, which also compares at once. A new list reuses
-    the ports that it has in common with the last one, as the routing mesh's list does with a task's."""
+    """Decode a list of ports, caching long lists. All tasks of a service then share one tuple, which also makes
+    comparing them fast. A new list reuses the ports that it has in common with the last one, as the routing mesh's list
+    does with a task's."""
     read = _reader(PortConfig, False)
     if len(messages) < _MANY_PORTS:
         return tuple(map(read, messages))
@@ -417,7 +418,8 @@ def _tag(cls: type, field: str) -> bytes:
 
 
 def _appended(obj: Any, fields: Iterable[str], memory: _Shared) -> bytes:
-    """Encode a message using cached encodings of the elements in `fields`, which protobuf allows to be appended."""
+    """Encode a message, reusing the cached encodings of the list elements in `fields`. Protobuf allows these to be
+    appended to the rest of the message."""
     parts = [_plain_bytes(dataclasses.replace(obj, **dict.fromkeys(fields, ())))]
     for field in fields:
         tag = _tag(type(obj), field)
@@ -458,8 +460,8 @@ def _read(cls: type[T], data: bytes) -> T:
 
 
 class _Known:
-    """Caches decoded objects by class and encoded bytes; a lookup takes a hundredth of the time to decode. The least
-    recently used half is evicted at once."""
+    """Caches decoded objects by class and encoded bytes; a lookup takes a hundredth of the time to decode. When the
+    cache is full, the least recently used half is evicted."""
 
     def __init__(self, size: int) -> None:
         self._size = size

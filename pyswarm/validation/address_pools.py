@@ -43,9 +43,11 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
     if not pool.subnet:
         for name, text in (("ip_range", pool.ip_range), ("gateway", pool.gateway)):
             if text:
-                raise invalid_field(where, f"{name} {text} needs a subnet: specify the one that contains it")
+                raise invalid_field(
+                    where, f"{name} {text} needs a subnet: specify the subnet that contains it"
+                )
         if pool.aux_addresses:
-            raise invalid_field(where, "aux_addresses need a subnet: specify the one that contains them")
+            raise invalid_field(where, "aux_addresses need a subnet: specify the subnet that contains them")
         return None
     subnet = _subnet(pool.subnet, (*where, "subnet"))
     if subnet.version == 4 and not spec.enable_ipv4:
@@ -59,7 +61,7 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
     if subnet.is_multicast or subnet.is_loopback:
         raise invalid_field(
             (*where, "subnet"),
-            f"{subnet} is a multicast or loopback range: use a private one, e.g. 10.10.0.0/24",
+            f"{subnet} is a multicast or loopback range: use a private subnet, e.g. 10.10.0.0/24",
         )
     if pool.ip_range:
         ip_range = _subnet(pool.ip_range, (*where, "ip_range"))

@@ -65,7 +65,9 @@ def effective(
         return _ordered(_KNOWN & available)
     for name in added:
         if name != "ALL" and name not in available:
-            raise Invalid(f"cap_add: the node agent does not hold {name} itself, so no container can have it")
+            raise Invalid(
+                f"cap_add: the node agent does not hold the capability {name} itself, so no container can have it"
+            )
     if "ALL" in added:
         return _ordered((_KNOWN & available) - dropped)
     base: set[str] = set() if "ALL" in dropped else set(DEFAULT) - dropped

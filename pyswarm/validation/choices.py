@@ -5,4 +5,4 @@ AUTOSCALE_METRICS = ("network_rx", "network_tx", "block_read", "block_write", "p
 """Metrics other than CPU and memory: a task's bytes per second, and its process count."""
 
 KEEP = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
-"""restic's retention periods."""
+"""The periods for which restic can keep backups (`keep: {daily: 7}`)."""

@@ -52,7 +52,7 @@ class Constraint:
     """One parsed constraint."""
 
     key: str
-    """In lower case, except for a label's name."""
+    """The constraint's key, in lower case except for a label's name."""
     operator: str
     """`==` or `!=`."""
     value: str

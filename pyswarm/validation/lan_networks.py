@@ -35,7 +35,7 @@ def lan_of(driver: Driver) -> Lan | None:
 
 
 def problems(spec: NetworkSpec) -> Iterator[str]:
-    """Yield a message for each of `invalid_fields`."""
+    """Yield a message for each invalid or missing setting of a macvlan or ipvlan network (see `invalid_fields`)."""
     return map(str, invalid_fields(spec))
 
 
@@ -55,7 +55,7 @@ def invalid_fields(spec: NetworkSpec) -> Iterator[FieldProblem]:
     if not any(pool.subnet for pool in spec.ipam):
         yield FieldProblem(
             ("ipam",),
-            "give the subnet of the interface's network, and an ip_range in it that no DHCP server assigns",
+            "give the subnet of the host interface's network, and an ip_range in it that no DHCP server assigns",
         )
     if spec.ingress:
         yield FieldProblem(("ingress",), "the ingress network must use the overlay driver")

@@ -21,7 +21,7 @@ def render(template: str, task: Task, hostname: str) -> str:
 
 
 def problem(template: str) -> str:
-    """Return why the template can work for no task (bad syntax or an unknown field), or ""."""
+    """Return why a log tag template is invalid for every task (bad syntax or an unknown field), or "" if it is not."""
     try:
         parsed = Template(template)
     except Invalid as error:
@@ -36,7 +36,8 @@ def problem(template: str) -> str:
 
 
 class _Sample(Struct):
-    """Remembers a field that a template used but that does not exist."""
+    """Sample data for checking a log tag template. It remembers a field that the template used but that does not
+    exist."""
 
     unknown = ""
 

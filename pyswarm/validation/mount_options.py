@@ -27,7 +27,7 @@ _VALUES = {
 }
 """The tmpfs(5) options that Docker allows, with the pattern of each value."""
 _SECRET = re.compile(r"\b((?:password|pass)2?)=(?:[^,]|,,)*")
-"""CIFS doubles a comma that is part of a password."""
+"""Matches a password in the mount options of a network share. CIFS doubles a comma that is part of a password."""
 _USERINFO = re.compile(r"//([^/@:%]*)[:%][^/@]*@")
 
 

@@ -9,7 +9,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Grant, PersonRole
 
 ROLES: tuple[PersonRole, ...] = get_args(PersonRole)
-"""Each role includes the permissions of those before it."""
+"""The user roles, lowest first. Each role includes the permissions of those before it."""
 
 
 def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
@@ -19,7 +19,8 @@ def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
         name, equals, stacks = text.partition("=")
         if name not in ROLES:
             raise Invalid(
-                f"role {text!r}: write one of {', '.join(ROLES)}, for some stacks as operator=shop,blog"
+                f"invalid role {text!r}: write one of {', '.join(ROLES)}; to limit a role to some stacks, "
+                "write operator=shop,blog"
             )
         names = [stack.strip() for stack in stacks.split(",")] if equals else [""]
         if equals and not all(names):

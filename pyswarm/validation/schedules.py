@@ -168,7 +168,7 @@ def _every(text: str, span: str) -> float:
     except Invalid:
         raise Invalid(f"schedule {text!r}: write @every with a duration such as 90s or 1h30m") from None
     if seconds < 1:
-        raise Invalid(f"schedule {text!r}: a second is the shortest interval")
+        raise Invalid(f"schedule {text!r}: the interval is too short: a second is the shortest interval")
     return seconds
 
 

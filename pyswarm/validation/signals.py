@@ -16,7 +16,7 @@ _NAMES: Mapping[str, int] = {
     "CLD": 17,
     "POLL": 29,
 }
-"""The nodes' numbers. A client on macOS has others."""
+"""The signal names with the numbers that they have on Linux nodes. A client on macOS has different numbers."""
 _RTMIN, _RTMAX = 34, 64
 """The real-time range of glibc and musl on Linux. The kernel's starts at 32, but the C libraries reserve the first
 two."""

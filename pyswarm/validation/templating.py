@@ -64,8 +64,8 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     """Return the container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm, and with the
     names of the slot's own volumes. Raises Invalid, naming the field.
 
-    Braces are often a template for the program itself. They are therefore plain text in a standalone container, and in
-    a Compose file's variables that refer to none of `.Service`, `.Node` and `.Task`."""
+    Double braces are often meant for the program in the container. They are therefore plain text in a standalone
+    container, and in a Compose file's variables that refer to none of `.Service`, `.Node` and `.Task`."""
     spec = task.spec.container
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
@@ -92,7 +92,7 @@ def _is_template(variable: str, labels: Mapping[str, str]) -> bool:
 
 
 def problems(spec: ServiceSpec) -> Sequence[str]:
-    """Return a message for each of `invalid_fields`."""
+    """Return a message for each template in a service spec that no node could expand (see `invalid_fields`)."""
     return [str(problem) for problem in invalid_fields(spec)]
 
 

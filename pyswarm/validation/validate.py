@@ -52,7 +52,8 @@ _REPOSITORY = re.compile(r"(/|(sftp|s3|rest|swift|b2|azure|gs|rclone):)[^\x00-\x
 MIN_MEMORY = 4 * 1024 * 1024
 MIN_NANO_CPUS = 1_000_000
 MAX_REPLICAS = 100_000
-"""The limit per service. It is far more than a cluster can run, and makes a typo fail instead of being scheduled."""
+"""The maximum number of replicas per service. It is far more than a cluster can run, and makes a typo fail instead of
+being scheduled."""
 _RAFT_MAX = 10_000_000
 """The limit for Raft log entries that are kept, or written between two snapshots. A manager replays them all when it
 starts."""
@@ -214,7 +215,7 @@ def _cluster(spec: ClusterSpec) -> Problems:
     if not 2 <= spec.stack_history_limit <= 100:
         yield FieldProblem(("stack_history_limit",), "must be from 2 to 100")
     if not spec.node_cert_expiry >= 3600:
-        yield FieldProblem(("node_cert_expiry",), "at least 1h")
+        yield FieldProblem(("node_cert_expiry",), "must be at least 1h")
     for name in ("snapshot_interval", "slow_follower_entries"):
         if not 1 <= getattr(spec.raft, name) <= _RAFT_MAX:
             yield FieldProblem(("raft", name), f"must be from 1 to {_RAFT_MAX}")
@@ -238,7 +239,7 @@ def _cluster(spec: ClusterSpec) -> Problems:
 
 
 def _is_address(text: str) -> bool:
-    """Whether it is `IP:PORT`, with an IPv6 address in brackets."""
+    """Return whether the text is `IP:PORT`, with an IPv6 address in brackets."""
     host, colon, port = text.rpartition(":")
     try:
         ipaddress.ip_address(host[1:-1] if host.startswith("[") and host.endswith("]") else host)
@@ -248,7 +249,8 @@ def _is_address(text: str) -> bool:
 
 
 def _pools(pools: Sequence[str]) -> Problems:
-    """Networks, none of them part of another: a subnet of both would be given away twice."""
+    """Yield the problems with the cluster's default address pools. Each must be a network, and they must not overlap,
+    or one subnet could be allocated twice."""
     if not pools:
         yield FieldProblem(("default_address_pool",), "name at least one network, such as 10.0.0.0/8")
     known: list[ipaddress.IPv4Network | ipaddress.IPv6Network] = []
@@ -261,7 +263,8 @@ def _pools(pools: Sequence[str]) -> Problems:
         for other in known:
             if network.version == other.version and network.overlaps(other):
                 yield FieldProblem(
-                    ("default_address_pool",), f"{network} overlaps {other}: name each address once"
+                    ("default_address_pool",),
+                    f"{network} overlaps {other}: the address pools must not overlap",
                 )
         known.append(network)
 
@@ -330,7 +333,7 @@ def _task(task: TaskSpec) -> Problems:
 
 
 def _container(container: ContainerSpec) -> Problems:
-    """Yield the container settings that no node can provide."""
+    """Yield a problem for each container setting that no node can provide."""
     for name, value, allowed in (
         ("pid", container.pids_mode, ("private", "host")),
         ("ipc", container.ipc_mode, ("private", "host", "shareable", "none")),
@@ -349,7 +352,7 @@ def _container(container: ContainerSpec) -> Problems:
         except InvalidFields as error:
             yield from error.problems
     if container.storage_opt:
-        yield FieldProblem(("storage_opt",), "the writable layer has no size limit")
+        yield FieldProblem(("storage_opt",), "not supported: the writable layer has no size limit")
     for limit in container.ulimits:
         if limit.name not in ULIMITS:
             yield FieldProblem(
@@ -357,7 +360,8 @@ def _container(container: ContainerSpec) -> Problems:
             )
         elif limit.hard >= 0 and not 0 <= limit.soft <= limit.hard:
             yield FieldProblem(
-                ("ulimits",), f"{limit.name}: the soft limit {limit.soft} is above the hard one {limit.hard}"
+                ("ulimits",),
+                f"{limit.name}: the soft limit {limit.soft} is above the hard limit {limit.hard}",
             )
 
 
@@ -372,11 +376,13 @@ def _resources(resources: ResourceRequirements) -> Problems:
     limits, reserved = resources.limits, resources.reservations
     if limits.memory and reserved.memory > limits.memory:
         yield FieldProblem(
-            ("resources", "reservations", "memory"), "more than the limit, so no task could ever use it"
+            ("resources", "reservations", "memory"),
+            "the reservation is more than the limit, so no task could ever use it",
         )
     if limits.nano_cpus and reserved.nano_cpus > limits.nano_cpus:
         yield FieldProblem(
-            ("resources", "reservations", "cpus"), "more than the limit, so no task could ever use it"
+            ("resources", "reservations", "cpus"),
+            "the reservation is more than the limit, so no task could ever use it",
         )
     if reserved.pids:
         yield FieldProblem(
@@ -449,7 +455,7 @@ def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:
     for index, file in enumerate(files):
         target = file.target or file.source_name
         if not file.source_id and not file.source_name:
-            yield FieldProblem((*where, index), "names no source")
+            yield FieldProblem((*where, index), "names no source: specify the secret or config to mount")
         if ".." in PurePosixPath(target).parts:
             yield FieldProblem((*where, index, "target"), f"{target!r} must not contain '..'")
         if target in targets:
@@ -468,14 +474,14 @@ def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:
 def _healthcheck(check: Healthcheck) -> Problems:
     if check.test and check.test[0] not in ("NONE", "CMD", "CMD-SHELL"):
         yield FieldProblem(
-            ("healthcheck", "test"), f"starts with NONE, CMD or CMD-SHELL, not {check.test[0]!r}"
+            ("healthcheck", "test"), f"must start with NONE, CMD or CMD-SHELL, not {check.test[0]!r}"
         )
     for name in ("interval", "timeout", "start_period", "start_interval", "retries"):
         value = getattr(check, name)
         if value is not None and value < 0:
             yield FieldProblem(("healthcheck", name), "cannot be negative")
         if value and name in ("interval", "timeout", "start_interval") and value < 0.001:
-            yield FieldProblem(("healthcheck", name), "at least 1 ms")
+            yield FieldProblem(("healthcheck", name), "must be at least 1 ms")
 
 
 def _mode(spec: ServiceSpec) -> Problems:
@@ -490,7 +496,7 @@ def _mode(spec: ServiceSpec) -> Problems:
         if spec.task.restart.condition == "any":
             yield FieldProblem(
                 ("restart_policy", "condition"),
-                "a job completes, so it cannot restart on `any`: use on-failure or none",
+                "a job runs to completion, so it cannot use the restart condition `any`: use on-failure or none",
             )
         if mode.max_concurrent < 0 or mode.total_completions < 0:
             yield FieldProblem(("mode",), "max_concurrent and total_completions cannot be negative")
@@ -505,7 +511,7 @@ def _mode(spec: ServiceSpec) -> Problems:
             "applies only to services with volumes_per_slot: set that, or remove this setting",
         )
     if spec.auto_update is not None and not spec.auto_update >= MIN_AUTO_UPDATE:
-        yield FieldProblem(("auto_update",), f"every must be at least {MIN_AUTO_UPDATE:g}s")
+        yield FieldProblem(("auto_update",), f"`every` must be at least {MIN_AUTO_UPDATE:g}s")
     image = spec.task.container.image
     if spec.auto_update and "@" in image and ":" not in image.partition("@")[0].rpartition("/")[2]:
         yield FieldProblem(("auto_update",), "the image has a digest but no tag to follow: use NAME:TAG")
@@ -519,7 +525,9 @@ def _canary(spec: ServiceSpec) -> Problems:
     if spec.canary is None:
         return
     if not spec.domains:
-        yield FieldProblem(("canary",), "needs `domains`, because the proxy splits and measures the requests")
+        yield FieldProblem(
+            ("canary",), "needs `domains`, because the proxy splits and measures a canary's requests"
+        )
     if not 0 < spec.canary.weight < 1:
         yield FieldProblem(("canary",), "weight must be above 0% and below 100%")
     if not 0 <= spec.canary.max_error_rate <= 1:
@@ -530,7 +538,7 @@ def _canary(spec: ServiceSpec) -> Problems:
 
 def _autoscale(spec: ServiceSpec, scale: Autoscale) -> Problems:
     if not 0 <= scale.min <= scale.max:
-        yield FieldProblem(("autoscale",), "min must be 0 or more and not above max")
+        yield FieldProblem(("autoscale",), "`min` must be 0 or more and not above `max`")
     resources = spec.task.resources
     for share, given, name in (
         (scale.cpu, resources.reservations.nano_cpus or resources.limits.nano_cpus, "cpus"),
@@ -563,7 +571,10 @@ def _schedule(cron: CronSchedule | None) -> Problems:
 def _own_volumes(spec: ServiceSpec) -> Problems:
     sources = [m.source for m in spec.task.container.mounts if m.type == "volume" and m.source]
     if spec.mode.kind != "replicated":
-        yield FieldProblem(("volumes_per_slot",), "only replicated services have slots: use mode replicated")
+        yield FieldProblem(
+            ("volumes_per_slot",),
+            "only replicated services have slots (numbered replicas): use mode replicated",
+        )
     if not sources:
         yield FieldProblem(
             ("volumes_per_slot",), "the service mounts no named volume: name one, e.g. data:/var/lib/db"
@@ -572,7 +583,8 @@ def _own_volumes(spec: ServiceSpec) -> Problems:
         if "{{" in source:
             yield FieldProblem(
                 ("volumes_per_slot",),
-                f"volume {source!r} needs no template: write a plain name, and slot 2 gets NAME.2",
+                f"volume {source!r} needs no template: write a plain name, and each replica gets its own "
+                "volume, such as NAME.2 for the second",
             )
     if spec.volumes_move_after is not None and not spec.volumes_move_after >= 0:
         yield FieldProblem(("volumes_move_after",), "cannot be negative")
@@ -625,14 +637,15 @@ def _attachments(task: TaskSpec) -> Problems:
         if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
             yield FieldProblem(
                 ("networks", index, "mac_address"),
-                f"{each.mac_address!r} is not the address of one interface, such as 02:42:ac:11:00:02",
+                f"{each.mac_address!r} is not a unicast MAC address, such as 02:42:ac:11:00:02",
             )
         for ip in each.link_local:
             if not is_ip(ip):
                 yield FieldProblem(("networks", index, "link_local_ips"), f"{ip!r} is not an IP address")
         if not re.fullmatch(r"[\w.@-]{0,15}", each.interface_name, re.ASCII):
             yield FieldProblem(
-                ("networks", index, "interface_name"), "at most 15 letters, digits, '.', '_' and '-'"
+                ("networks", index, "interface_name"),
+                "must have at most 15 letters, digits, '.', '_' and '-'",
             )
 
 

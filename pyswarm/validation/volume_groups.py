@@ -27,8 +27,8 @@ class Problem:
 
 
 def forms_groups(service: ServiceSpec) -> bool:
-    """Return whether the service ties its volumes together. Jobs and standalone containers come and go, and global
-    services are not bound to a volume's home."""
+    """Return whether the service's volumes form a consistency group. Those of jobs and standalone containers do not,
+    because these come and go, nor do those of global services, which are not bound to a volume's home node."""
     return service.mode.kind == "replicated" and not service.standalone
 
 
@@ -64,7 +64,8 @@ def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[Se
 
 
 def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> Iterator[Problem]:
-    """Yield the `copies`, `failover` and `backup` settings of a stack that its services keep from taking effect."""
+    """Yield a problem for each `copies`, `failover` or `backup` setting of a stack's volumes that cannot take effect,
+    given how its services mount them."""
     users = users_by_volume(services)
     homed: dict[str, Volume] = {}
     for spec in volumes:
@@ -80,8 +81,9 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
             yield Problem(
                 volume=spec.name,
                 key=key,
-                text=f"{key} cannot take effect: service {spread.name} writes to the volume on several nodes, so each "
-                "node has its own. Mount it read-only there, or set `per_node: false` to keep one volume",
+                text=f"{key} cannot take effect: service {spread.name} writes to the volume on several nodes, "
+                "so each node has its own volume. Mount it read-only in that service, or set `per_node: "
+                "false` to keep one volume",
             )
     for volume in homed.values():
         if volume.spec.failover is not None and (obstacle := _failover_obstacle(volume, homed, users)):
@@ -104,8 +106,9 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
     for volume in group:
         if volume.spec.copies <= 1:
             return (
-                f"volume {volume.spec.name} has to fail over with it, but has no copies. Give that volume the same "
-                "`copies` and `failover`, or `per_node: true` if it may start empty on another node"
+                f"volume {volume.spec.name} has to fail over together with this volume, but has no copies. "
+                "Give that volume the same `copies` and `failover`, or `per_node: true` if it may start "
+                "empty on another node"
             )
     return next(
         (

@@ -290,7 +290,7 @@ async def test_address_that_the_machine_lacks_is_named(tmp_path: Path, root: Key
     member = Member(tmp_path, root)
     config = dataclasses.replace(member.config, address="192.0.2.1")
     member.process = EtcdProcess(config, member.tls)
-    with pytest.raises(Unavailable, match="the machine does not have the address"):
+    with pytest.raises(Unavailable, match="this machine does not have the IP address"):
         await member.start()
 
 

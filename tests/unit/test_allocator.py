@@ -329,9 +329,13 @@ def test_requested_addresses_are_allocated() -> None:
 @pytest.mark.parametrize(
     ("asked", "expected"),
     [
-        ("10.0.0.1", "address 10.0.0.1 of network net is reserved: choose another"),
-        ("10.7.0.1", "address 10.7.0.1 is not in network net (10.0.0.0/24)"),
-        ("ten", "'ten' is not an address on network net"),
+        ("10.0.0.1", "address 10.0.0.1 of network net is reserved: choose another address"),
+        (
+            "10.7.0.1",
+            "the requested address 10.7.0.1 is outside the subnets of network net (10.0.0.0/24): "
+            "choose an address in one of them",
+        ),
+        ("ten", "invalid IP address 'ten' requested on network net"),
         ("10.0.0.2", "address 10.0.0.2 of network net is in use by service db"),
     ],
 )
@@ -468,7 +472,7 @@ def test_a_port_that_a_service_publishes_twice_is_reported() -> None:
     rounds = start(INGRESS)
     web = service("web", ports=[HTTP, replace(HTTP, target_port=9000)])
     rounds.put(web, *new(web, 1))
-    assert reasons(rounds, web) == ["port 80/tcp is published twice by service web itself"]
+    assert reasons(rounds, web) == ["service web publishes port 80/tcp twice: remove one of the two entries"]
 
 
 def test_a_port_moves_from_one_service_to_another_in_one_round() -> None:
@@ -623,7 +627,7 @@ def test_the_port_check_covers_the_whole_request() -> None:
         check_ports(rounds.view, wants)
     assert str(caught.value) == (
         "service second: ports[1]: port 80/tcp is already published by service first: "
-        "publish another port, or remove it there first"
+        "publish another port, or remove the port from that service first"
     )
     with pytest.raises(Conflict, match="30000/tcp is already published by service auto"):
         check_ports(rounds.view, with_ports(second, PortConfig(target_port=1, published_port=30000)))

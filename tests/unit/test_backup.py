@@ -78,7 +78,7 @@ def test_an_encrypted_backup_opens_only_with_its_passphrase(
     assert data != backup.encrypted(backup.pack(original), "correct horse"), "no two are alike"
     for bad in (data[:40], data[:-1], data[:60] + bytes((data[60] ^ 1,)) + data[61:]):
         path.write_bytes(bad)
-        with pytest.raises(Invalid, match="not the passphrase of the backup, or the file is damaged"):
+        with pytest.raises(Invalid, match="not the passphrase that it was made with, or the file is damaged"):
             backup.load(path, "correct horse")
 
 

@@ -682,7 +682,12 @@ def test_invalid_replication_and_backup_settings_are_refused(stack: Convert, sai
 @pytest.mark.parametrize(
     ("other", "data", "logs", "words"),
     [
-        ("", "{copies: 2, failover: 1m}", "{}", r"(?s)x-pyswarm.failover.*logs has to fail over with it"),
+        (
+            "",
+            "{copies: 2, failover: 1m}",
+            "{}",
+            r"(?s)x-pyswarm.failover.*logs has to fail over together with",
+        ),
         ("", "{copies: 2, failover: 1m}", "{per_node: true}", ""),
         ("", "{copies: 2, failover: 1m}", "{copies: 2}", ""),
         ("volumes: [logs:/l]", "{copies: 2, failover: 1m}", "{copies: 2}", "would not be stopped"),

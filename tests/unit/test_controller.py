@@ -216,7 +216,7 @@ async def test_a_request_that_stays_stale_is_given_up(monkeypatch: pytest.Monkey
     async with running() as rig:
         for _ in range(module.MAX_ATTEMPTS):
             rig.store.refuse(StaleWrite("a service named web exists already"))
-        with pytest.raises(Conflict, match="keep being changed"):
+        with pytest.raises(Conflict, match="kept conflicting"):
             await rig.controller.submit(create("web"))
         assert (await rig.controller.submit(create("web"))).spec.name == "web"
 

@@ -122,7 +122,7 @@ async def test_a_new_session_ends_the_previous_one() -> None:
         old, messages = await register(leader, "n1")
         new, _ = await register(leader, "n1")
         assert await anext(messages, None) is None
-        with pytest.raises(NotFound, match="register again"):
+        with pytest.raises(NotFound, match="register with the leader again"):
             await beat(leader, old, "n1")
         await beat(leader, new, "n1")
 

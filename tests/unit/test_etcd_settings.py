@@ -83,7 +83,7 @@ def test_an_incompatible_etcd_version_cannot_join() -> None:
 
 def test_the_version_is_parsed_from_etcds_output() -> None:
     assert parse_version("etcd Version: 3.4.23\nGit SHA: x\nGo Version: go1.19.8\n") == (3, 4, 23)
-    with pytest.raises(Fatal, match="is that etcd"):
+    with pytest.raises(Fatal, match="not an etcd version"):
         parse_version("bash: etcd: command not found")
 
 

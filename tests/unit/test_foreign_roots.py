@@ -68,7 +68,7 @@ REFUSED: dict[str, tuple[Callable[[], pki.KeyPair], str]] = {
         "extendedKeyUsage",
     ),
     "a curve that Go lacks": (lambda: root(key=ec.generate_private_key(ec.SECP256K1())), "secp256k1"),
-    "for other names": (lambda: root(OTHER_NAMES), "is refused: permitted subtree violation"),
+    "for other names": (lambda: root(OTHER_NAMES), "TLS handshake: permitted subtree violation"),
 }
 
 

@@ -121,7 +121,7 @@ async def test_a_node_that_disconnects_before_it_answers_fails_the_request_immed
     async with broker.ask("n1", Demand(id="")) as conversation:
         await step
         await demands.aclose()
-        with pytest.raises(Unavailable, match="lost its connection"):
+        with pytest.raises(Unavailable, match=r"connection to node .* was lost"):
             await anext(conversation.answers())
 
 

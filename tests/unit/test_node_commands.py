@@ -133,7 +133,7 @@ def test_the_first_release_is_understood(verb: str) -> None:
     ("arguments", "words"),
     [
         ({"task": 3}, "task.restart: task cannot be 3"),
-        ({"task": ""}, "task.restart: the command needs 'task'"),
+        ({"task": ""}, "task.restart: the command needs the argument 'task'"),
         ({"task": "x", "timeout": "soon"}, "task.restart: timeout cannot be 'soon'"),
     ],
 )

@@ -178,9 +178,9 @@ async def test_each_role_calls_what_the_table_allows_and_nothing_else():
             peer = await c.person(f"one-{role}", Grant(role=role))
             for method in CONTROL:
                 error = await asked(c.api, method, peer)
-                refused = isinstance(error, PermissionDenied) and f"may not do this ({method.name})" in str(
-                    error
-                )
+                refused = isinstance(
+                    error, PermissionDenied
+                ) and f"may not call the API method {method.name}:" in str(error)
                 assert refused == (RANK[role] < RANK[NEEDS[method.name]]), (role, method.name, error)
 
 

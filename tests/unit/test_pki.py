@@ -95,7 +95,7 @@ def test_identity_reads_back_what_was_issued(role: pki.Role) -> None:
 
 
 def test_a_certificate_without_a_swarm_identity_is_refused() -> None:
-    with pytest.raises(PermissionDenied, match="'CN=swarm-ca' is not a swarm node's"):
+    with pytest.raises(PermissionDenied, match="'CN=swarm-ca' does not belong to a swarm node"):
         pki.identity(ROOT.cert)
     assert pki.peer_identity({}) is None
 

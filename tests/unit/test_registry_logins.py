@@ -153,7 +153,7 @@ def test_the_first_supported_challenge_is_answered(hosts: ExitStack, offers: tup
 def test_no_login_goes_unencrypted_to_a_token_service(monkeypatch: pytest.MonkeyPatch) -> None:
     registry = Registry("registry.example", ALICE)
     requests: Any = registry._requests
-    with pytest.raises(Unavailable, match="unencrypted: nothing was sent"):
+    with pytest.raises(Unavailable, match="unencrypted: the credentials were not sent"):
         requests._login(challenges(['Bearer realm="http://tokens.example/"']), "")
 
 

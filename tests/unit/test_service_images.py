@@ -130,7 +130,8 @@ async def test_an_image_that_no_node_can_run_is_refused() -> None:
             await leader.put(replace(each, description=of_architecture("", "x86_64").description))
         for image in ("app:2", f"app:2@{NEW}"):
             with pytest.raises(
-                Invalid, match=r"app:2 is for linux/arm64\nNothing was changed.*nodes are linux/amd64"
+                Invalid,
+                match=r"app:2 is only available for linux/arm64\nNothing was changed.*nodes are linux/amd64",
             ):
                 await pinned(leader, nodes, image)
         await leader.put(of_architecture("n2", "aarch64"))

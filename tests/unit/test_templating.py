@@ -132,9 +132,9 @@ def test_variables_of_a_compose_project_may_hold_other_programs_templates():
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("{{range 3000000}}{{end}}", "more than 200,000 steps"),
-        ('{{$x := "x"}}{{range 25}}{{$x = print $x $x}}{{end}}', "more than 8,000,000 characters"),
-        ('{{$x := pad "x" 99999 0}}{{range 99}}{{$x}}{{end}}', "more than 8,000,000 characters"),
+        ("{{range 3000000}}{{end}}", "after 200,000 evaluation steps"),
+        ('{{$x := "x"}}{{range 25}}{{$x = print $x $x}}{{end}}', "after processing 8,000,000 characters"),
+        ('{{$x := pad "x" 99999 0}}{{range 99}}{{$x}}{{end}}', "after processing 8,000,000 characters"),
         ('{{pad "x" 99999999999999 0}}', "error calling pad: .* more than 8,000,000"),
         ('{{printf "%99999999999999d" 1}}', "error calling printf: .* more than 8,000,000"),
         ('{{$x := pad "x" 9999 0}}{{join (split $x "") $x}}', "error calling join: .* more than 8,000,000"),

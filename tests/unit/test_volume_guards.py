@@ -63,9 +63,9 @@ async def test_the_backup_secret_cannot_be_removed_and_a_move_to_an_unsuitable_n
             data = await client.get(Volume, "data")
             with pytest.raises(Invalid, match="no backup specified"):
                 await client.restore(data, "", "n2")
-            with pytest.raises(Conflict, match="another change interrupted it"):
+            with pytest.raises(Conflict, match="another change to the volume interrupted it"):
                 await arrived(client, replace(data, move=VolumeMove(to="n2", group="v", snapshot="latest")))
-            with pytest.raises(Conflict, match="db could not run there"):
+            with pytest.raises(Conflict, match="db could not run on that node"):
                 await client.move(await client.get(Volume, "data"), "n2")
 
 

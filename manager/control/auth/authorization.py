@@ -1,5 +1,5 @@
-"""Enforces roles in front of the Control service on the leader. Users may call what their role allows, and their
-streams end as soon as their role changes. Administrators are not checked."""
+"""Enforces role-based access control in front of the leader's Control service. Users may call only the methods that
+their role allows, and their open streams are closed as soon as their role changes. Administrators are not checked."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class Guard:
     async def _admit(self, method: Method, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
-            access.need(NEEDS.get(method.name, "admin"), f"do this ({method.name})")
+            access.need(NEEDS.get(method.name, "admin"), f"call the API method {method.name}")
         except PermissionDenied as error:
             log.warning("refused: %s", error)
             raise
@@ -90,7 +90,8 @@ class Guard:
     def _judge(
         self, view: View, first: NodeCommand | ExecInputMessage, peer: Peer
     ) -> NodeCommand | ExecInputMessage:
-        """Authorize the message, and return it with the exact id of the task that was checked."""
+        """Authorize the first message of an exec or node command stream. An exec message is returned with the full id
+        of the task that was checked, so that it cannot resolve to another task later."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
             return command_permissions.judge(access, view, first)
@@ -156,7 +157,7 @@ def _cut(tasks: Iterable[asyncio.Task[None]]) -> None:
 
 
 def _changed() -> PermissionDenied:
-    return PermissionDenied("your permissions have changed: try again")
+    return PermissionDenied("your permissions changed while the request was running: try again")
 
 
 def _of_users(changed: Changed) -> bool:

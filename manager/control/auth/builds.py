@@ -1,7 +1,8 @@
-"""Decides which builds the operator of a stack may run, and sends them to a sandbox (`node_agent.sandbox`). Pure.
+"""Decides which image builds a user with the operator role for a stack may run, and redirects them to a sandbox
+(`node_agent.sandbox`). Does no I/O.
 
-The sandbox confines everything that a build reads and runs. What is left to decide here is the image's name, because
-images are shared by all stacks."""
+The sandbox confines everything that a build reads and runs, so this module mainly checks the image's name: images are
+shared by all stacks."""
 
 from __future__ import annotations
 
@@ -26,7 +27,9 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
             f"{access.name} may not build images: this requires the admin role, or the operator role for a named stack"
         )
     if arguments.get("mirror"):  # the client then sends an archive
-        raise Invalid("a sandboxed build takes its context as an archive")
+        raise Invalid(
+            "a build by a stack operator runs in a sandbox, and needs its build context sent as an archive"
+        )
     request = node_commands.read(BuildImage, command.args)
     for tag in request.tags:
         _judge_tag(access, view, str(tag))
@@ -50,15 +53,16 @@ def _judge_tag(access: Access, view: View, tag: str) -> None:
     owners = [stack for stack in stack_names if name.startswith((f"{stack}-", f"{stack}_"))]
     if max(owners, key=len, default="") not in stacks:  # shop-admin-web belongs to shop-admin, not to shop
         raise PermissionDenied(
-            f"{access.name} may not build {tag}: name it {stacks[0]}-NAME, without a registry and outside of other "
-            "stacks' names, or leave out the service's `image`"
+            f"{access.name} may not build {tag}: name it {stacks[0]}-NAME, without a registry and without "
+            "another stack's prefix, or leave out the service's `image`"
         )
     for service in view.services():
         task = service.spec.task
         images = (task.container.image, *(m.source for m in task.container.mounts if m.type == "image"))
         if name in map(_local_name, images) and (stack_of(service) not in stacks or privileges.of_task(task)):
             raise PermissionDenied(
-                f"{access.name} may not build {tag}: a privileged service or one of another stack uses that image"
+                f"{access.name} may not build {tag}: a privileged service or a service of another stack uses "
+                "that image; choose another image name"
             )
 
 

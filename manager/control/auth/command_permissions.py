@@ -1,7 +1,7 @@
-"""The role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Pure.
+"""Defines the role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Does no I/O.
 
-A verb without a rule is for administrators only. That includes everything that creates images, because a tag can
-replace the image that another user's service starts next. Only builds have an exception: see `builds`."""
+A command without a rule is for administrators only. That includes every command that creates images, because a tag can
+replace the image that another user's service starts next. Builds are the only exception: see the `builds` module."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ Rule = Callable[[Access, View, Arguments], bool]
 
 
 def _somewhere(role: PersonRole) -> Rule:
-    """Allow users with the role for any stack. Images are shared, and node statistics reveal little."""
+    """Return a rule that allows users who have the role for at least one stack. This is enough for images, which all
+    stacks share, and for node statistics, which reveal little."""
     return lambda access, view, arguments: access.may_somewhere(role)
 
 
@@ -32,7 +33,7 @@ def _everywhere(role: PersonRole) -> Rule:
 
 
 def _task(role: PersonRole) -> Rule:
-    """Allow users with the role for the task's stack."""
+    """Return a rule that allows users who have the role for the stack of the command's task."""
 
     def rule(access: Access, view: View, arguments: Arguments) -> bool:
         task = _meant(view, arguments)
@@ -56,14 +57,14 @@ def _top(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def may_enter(access: Access, task: Task) -> bool:
-    """Return whether the user may exec into a task's container: its operators may, unless it has privileges that they
-    could not grant."""
+    """Return whether the user may exec into a task's container. Operators of the task's stack may, unless the container
+    has privileges that only an administrator can grant."""
     return access.everything or (access.may("operator", stack_of(task)) and not privileges.of_task(task.spec))
 
 
 def _meant(view: View, arguments: Arguments) -> Task | None:
-    """Return the task that a command refers to. Returns None if the command describes its own `container`, which could
-    be anything."""
+    """Return the task that a node command refers to. Returns None if the command carries its own `container`
+    description, because that could describe any container and cannot be authorized."""
     id = arguments.get("task")
     return view.get(Task, id) if isinstance(id, str) and not arguments.get("container") else None
 
@@ -144,7 +145,10 @@ def judge(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     if rule is None:
         raise PermissionDenied(f"{access.name} may not use {command.verb}: this requires the admin role")
     if not rule(access, view, cast("Arguments", arguments)):
-        raise PermissionDenied(f"{access.name} has no role that allows {command.verb} here")
+        raise PermissionDenied(
+            f"{access.name} has no role that allows {command.verb} on the requested object: ask an "
+            "administrator for access"
+        )
     return command
 
 
@@ -158,11 +162,11 @@ def _volume_shown(access: Access, view: View, row: Arguments) -> bool:
 
 
 SHOWN: Mapping[str, Rule] = {"volume.ls": _volume_shown}
-"""The verbs whose result is a list, each with the rule that selects the rows that a user may see."""
+"""The node commands whose result is a list, each with the rule that selects the rows that a user may see."""
 
 
 def shown(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
-    """Filter the result of a verb in `SHOWN` to the rows that the user may see."""
+    """Filter the list that a node command in `SHOWN` returned down to the rows that the user may see."""
     if access.everything:
         return reply
     rows = [row for row in json.loads(reply.text) if SHOWN[verb](access, view, row)]

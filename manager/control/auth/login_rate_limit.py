@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pyswarm.errors import PermissionDenied
 
 REMEMBERED = 10_000
-"""The maximum number of counters, and of known addresses. The oldest are dropped first."""
+"""The maximum number of failure counters, and of remembered sign-in addresses. The oldest are dropped first."""
 MEMORY = 3600.0
 """Seconds without a failure after which a counter is reset."""
 
@@ -30,12 +30,12 @@ class Rule:
 
 ACCOUNT_FROM_ADDRESS = Rule(5, 900.0)
 ACCOUNT = Rule(20, 900.0)
-"""For guessing one account's password from many addresses."""
+"""The rate limit against guessing one account's password from many addresses."""
 ADDRESS = Rule(30, 8.0)
-"""For trying many accounts from one address."""
+"""The rate limit against trying many accounts from one address."""
 
 _Key = tuple[Rule, str, str]
-"""A rule, and the account and the network that it counts for; "" where it does not depend on one."""
+"""Identifies a failure counter: (rule, account, client network). A part that the rule ignores is ""."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class LoginRateLimiter:
         """The accounts and addresses of successful sign-ins."""
 
     def check(self, name: str, source: str, now: float) -> None:
-        """Raise PermissionDenied if this sign-in has to wait."""
+        """Raise PermissionDenied if this sign-in attempt is rate limited because of earlier failures."""
         own, *shared = _keys(name, source)
         wait = max(self._wait(key, now) for key in ([own] if own in self._known else [own, *shared]))
         if wait > 0:

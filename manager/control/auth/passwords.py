@@ -15,9 +15,9 @@ from pyswarm.errors import Invalid
 SHORTEST = 15
 """OWASP's minimum for passwords without a second factor. Existing shorter passwords keep working."""
 LONGEST = 1024
-"""Characters."""
+"""The maximum length of a password, in characters."""
 COST = 2**15
-"""scrypt's N."""
+"""The CPU and memory cost parameter of scrypt (N)."""
 _FORMAT = b"\x01"
 _SALT_BYTES = 16
 

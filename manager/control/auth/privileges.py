@@ -1,8 +1,8 @@
 """Finds the settings in a service spec that give access to the node: its files, devices, networks or privileges. Pure.
 
-Such access means control of the node, and on a manager of the cluster, so only administrators may grant it. Each
-container field is either in `HARMLESS` or has a rule in `_ASKED`; any other field counts as privileged as soon as it is
-set."""
+Such access gives control of the node, and on a manager it gives control of the whole cluster, so only administrators
+may grant it. Each container field is either in `HARMLESS` or has a rule in `_ASKED`; any other field counts as
+privileged as soon as it is set."""
 
 from __future__ import annotations
 
@@ -89,8 +89,8 @@ def _default(field: dataclasses.Field[Any]) -> Any:
 
 
 def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
-    """Return the parts of a volume change that require an administrator. Backups run restic as root on the node's
-    files, and the hooks run in any container that mounts the volume."""
+    """Return the changed volume settings that only an administrator may set. These include backups, which run restic as
+    root on the node's files, and hooks, which run in any container that mounts the volume."""
     found = of_driver(spec.driver) if spec.driver != former.driver else []
     new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, former))
     changed = {
@@ -115,13 +115,13 @@ def of_driver(driver: Driver | None) -> list[str]:
     if options.get("device", "tmpfs") not in ("tmpfs", "none"):
         return ["driver_opts: device"]
     if any("{{" in value for value in options.values()):
-        return ["driver_opts: a template"]
+        return ["driver_opts with a template placeholder"]
     wrong = _no_tmpfs(options.get("o", "").split(","))
     return [f"driver_opts: {wrong}"] if wrong else []
 
 
 def _no_tmpfs(options: Iterable[str]) -> str:
-    """Return the first option that is not a tmpfs option, or ""."""
+    """Return the first mount option that is not a valid tmpfs option, or "" if there is none."""
     words = (option.partition("=")[0].strip().lower() for option in options)
     return next((word for word in words if word and word not in TMPFS_OPTIONS), "")
 
@@ -164,4 +164,5 @@ _ASKED: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "cgroup_mode": _namespace("cgroup"),
     "oom_score_adj": lambda value: () if value >= 0 else ("oom_score_adj",),
 }
-"""By field: a function that returns the privileged parts of its value (`Any`, because each field has its own type)."""
+"""For each container field, a function that returns the settings in its value that need an administrator (`Any`,
+because each field has its own type)."""

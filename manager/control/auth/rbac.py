@@ -96,10 +96,10 @@ class Access:
     """A caller and their permissions."""
 
     name: str = ""
-    """Recorded in events."""
+    """The caller's name, which is recorded in events."""
     user_id: str = ""
     grants: tuple[Grant, ...] | None = None
-    """None means unrestricted."""
+    """The roles granted to the user. None means unrestricted access."""
     until: float = field(default=0.0, compare=False)
     """The Unix time at which the session expires, or 0 for never."""
 
@@ -117,7 +117,7 @@ class Access:
         return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)
 
     def stacks(self, role: PersonRole) -> list[str]:
-        """Return the stacks for which the user has a stack-specific grant of the role."""
+        """Return the stacks for which the user was granted the role by name, as opposed to for the whole cluster."""
         return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
 
     def need(self, role: PersonRole, what: str) -> None:
@@ -134,7 +134,8 @@ class Access:
         return any(_lent(obj, stack) for stack in self.stacks("viewer"))
 
     def may_use(self, obj: Object, stack: str) -> bool:
-        """Return whether the user may give the object to one of the stack's services."""
+        """Return whether the user may use the object (a network, volume, secret or config) in a service of this
+        stack."""
         return self.may("operator") or stack_of(obj) == stack or _lent(obj, stack)
 
     # ------------------------------------------------------------------------------ writing
@@ -215,7 +216,8 @@ class Access:
                 )
 
     def _judge_ports(self, view: View, before: Object | None, after: Service) -> None:
-        """Reject publishing the nodes' own ports, because the service would receive the logins meant for them."""
+        """Reject a service that publishes a port on which the nodes themselves listen, such as SSH, because it would
+        receive the logins meant for the nodes."""
         if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
             return
         taken = _own_ports(view)
@@ -306,8 +308,8 @@ def _of_id(users: Iterable[User], id: str) -> User:
         if user.id == id:
             return user
     raise PermissionDenied(
-        "this context's user was removed, or their contexts were revoked: ask an administrator for "
-        "`pyswarm context export --user NAME`"
+        "this context's user was removed, or their contexts were revoked: ask an administrator to create a "
+        "new context with `pyswarm context export --user NAME`"
     )
 
 
@@ -335,8 +337,8 @@ def stack_of(obj: Object) -> str:
 
 
 def _lent(obj: Object, stack: str) -> bool:
-    """Return whether a stack may use an object that it does not own: the default network, or one that an administrator
-    lent to it."""
+    """Return whether a stack may use an object that it does not own: the default network, or an object that an
+    administrator has shared with the stack by a label."""
     if isinstance(obj, Network) and obj.spec.name == DEFAULT_NETWORK and not stack_of(obj):
         return True
     if not isinstance(obj, (Network, Volume, Secret, Config)):
@@ -354,8 +356,9 @@ def _called(obj: Object) -> tuple[str, ...]:
 
 
 def _derived_from(obj: Object) -> list[str]:
-    """Return the names of the objects that this one is a version or a per-slot volume of. A deploy that changes those
-    also changes it."""
+    """Return the names of the objects that this one was derived from: the secret or config of which it is a version, or
+    the volume of which it is a per-slot instance. A deploy that changes the original also changes the derived
+    object."""
     labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
     return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
 
@@ -369,8 +372,8 @@ def _is_side_effect(changed: Changed) -> bool:
 
 
 def _run(spec: ServiceSpec) -> object:
-    """Return the parts of a spec that determine its containers' privileges. For a privileged service that includes
-    placement, published ports, and the labels that templates can read."""
+    """Return the parts of a service spec that determine what its containers can access. For a privileged service, these
+    include placement, published ports, and the labels that templates can read."""
     task = spec.task
     more = (
         (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update)

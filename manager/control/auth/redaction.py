@@ -21,7 +21,7 @@ from pyswarm.specs import ServiceSpec
 
 
 def box(obj: Object) -> ObjectBox:
-    """Wrap one redacted object for sending."""
+    """Remove an object's confidential fields, and wrap it in the envelope message that the API sends."""
     return ObjectBox(**{kind_of(obj): blanked(obj)})  # pyright: ignore[reportArgumentType] - keyed by kind
 
 

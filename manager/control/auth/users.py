@@ -38,16 +38,16 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MOST = 1_000
-"""The most users, since the cluster record holds them all."""
+"""The maximum number of users. It is limited because all users are stored in the single cluster record."""
 MOST_GRANTS = 100
 MOST_SESSIONS = 10
-"""The most sessions per user. A new one replaces the oldest."""
+"""The maximum number of sessions per user. A further sign-in replaces the oldest session."""
 SESSION = 12 * 3600.0
 """The longest duration of a session, in seconds."""
 IDLE = 1800.0
 """Seconds without activity after which a session ends."""
 WAITING = 20
-"""The most password checks that may be queued. They run one at a time, because each takes 32 MiB."""
+"""The maximum number of queued password checks. They run one at a time, because each takes 32 MiB."""
 WRONG = "incorrect user name or password"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
 _STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
@@ -105,13 +105,15 @@ class UserService:
         return Empty()
 
     async def set_password(self, request: SetPasswordRequest, peer: Peer) -> Empty:
-        """Set a password and end all of that user's sessions. Users can change their own with the current one;
-        administrators can change any."""
+        """Set a password and end all of that user's sessions. Users can change their own password by giving the current
+        one; administrators can change anyone's."""
         access = await self._controller.read_latest(lambda view: access_of(view, peer, self._clock.now()))
         name = request.name or access.name
         if not access.everything:
             if name != access.name:
-                raise PermissionDenied(f"{access.name} may not set the password of {name}")
+                raise PermissionDenied(
+                    f"{access.name} may not set the password of {name}: this requires the admin role"
+                )
             await self._authenticate(name, request.current, f"user {access.user_id}")
         passwords.check(request.password)
         digest = await self._digest(request.password)
@@ -276,7 +278,7 @@ def _check(request: SaveUserRequest) -> None:
 
 def _check_grant(grant: Grant) -> None:
     if grant.role not in RANK:
-        raise Invalid(f"unknown role {grant.role!r}: one of {', '.join(RANK)}")
+        raise Invalid(f"unknown role {grant.role!r}: use one of {', '.join(RANK)}")
     if grant.stack and not _STACK.fullmatch(grant.stack):
         raise Invalid(f"invalid stack name {grant.stack!r}")
     if grant.stack and grant.role == "admin":

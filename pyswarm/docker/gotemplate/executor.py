@@ -50,11 +50,12 @@ Scope = list[tuple[str, Value]]
 
 
 STEPS = 200_000
-_TOO_DEEP = "template: nested too deeply"
+_TOO_DEEP = "template: the expressions are nested too deeply: simplify the template"
 
 
 class Allowance:
-    """The remaining work budget for templates that a daemon executes on a user's behalf."""
+    """The remaining budget of steps and characters for a user's templates. It keeps a template from tying up the daemon
+    that executes it."""
 
     def __init__(self) -> None:
         self._steps = STEPS
@@ -65,9 +66,15 @@ class Allowance:
         self._steps -= 1
         self._characters -= sum(len(each) for each in values if isinstance(each, (str, list)))
         if self._steps < 0:
-            raise TemplateError(f"template: takes more than {STEPS:,} steps")
+            raise TemplateError(
+                f"template: execution was stopped after {STEPS:,} evaluation steps: use fewer or shorter "
+                "`range` loops"
+            )
         if self._characters < 0:
-            raise TemplateError(f"template: handles more than {LONGEST:,} characters")
+            raise TemplateError(
+                f"template: execution was stopped after processing {LONGEST:,} characters: make the template "
+                "produce less text"
+            )
 
 
 class Template:
@@ -313,7 +320,8 @@ class _Executor:
     def _shortcut(
         self, node: Node, conjunction: bool, args: list[Node], final: Value, dot: Value, scope: Scope
     ) -> Value:
-        """`and` stops at the first empty argument, `or` at the first that is not."""
+        """Evaluate the template function `and` or `or` with short-circuiting: `and` stops at the first empty argument,
+        and `or` at the first non-empty one."""
         value: Value = _NOTHING
         for arg in args:
             value = self._argument(arg, dot, scope)

@@ -325,4 +325,5 @@ HEADER_FUNCTIONS: Mapping[str, Callable[..., Value]] = {
     "split": _header_split,
     "join": _header_join,
 }
-"""Versions of the same functions for a table's header, which they leave unchanged."""
+"""The versions of Docker's template functions that are used for a table's header row. They return the column title
+unchanged."""

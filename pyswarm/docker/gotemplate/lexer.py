@@ -71,7 +71,8 @@ class Lexer:
             self.tokens.append(Token("text", text, pos))
 
     def _closing(self, pos: int) -> tuple[int, bool] | None:
-        """If the action closes at `pos`, return the index after it and whether the following text is trimmed."""
+        """If a template action (`{{ ... }}`) closes at `pos`, return the index after it and whether the following text
+        is trimmed."""
         if self.source.startswith("}}", pos):
             return pos + 2, False
         if self.source[pos : pos + 1] in tuple(_SPACE) and self.source.startswith("-}}", pos + 1):

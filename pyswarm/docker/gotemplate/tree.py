@@ -11,7 +11,7 @@ from pyswarm.docker.gotemplate.values import Value
 class Node:
     pos: int
     text: str
-    """The node as Go prints it in errors."""
+    """The text of this template node, as Go prints it in error messages."""
 
 
 @dataclass(slots=True)
@@ -83,7 +83,7 @@ class Branch(Node):
 
 @dataclass(slots=True)
 class Call(Node):
-    """`{{template "name" pipeline}}`."""
+    """A template node that calls a named template: `{{template "name" pipeline}}`."""
 
     name: str
     pipe: Pipe | None
@@ -91,4 +91,4 @@ class Call(Node):
 
 @dataclass(slots=True)
 class Jump(Node):
-    """`{{break}}` or `{{continue}}`."""
+    """A template node for `{{break}}` or `{{continue}}`."""

@@ -18,7 +18,8 @@ class TemplateError(Invalid):
 
 
 class Struct(dict[str, Value]):
-    """A Go struct: a fixed set of fields. `zero` are fields that JSON omits while they are empty."""
+    """Emulates a Go struct in templates: a fixed set of fields. `zero` holds the fields that JSON omits while they are
+    empty."""
 
     __slots__ = ("go_type", "zero")
 
@@ -41,7 +42,7 @@ class Row(Struct):
 
 
 class Time(str):
-    """An RFC 3339 time in UTC: itself in JSON, `2026-01-02 03:04:05 +0000 UTC` when printed."""
+    """An RFC 3339 time in UTC. JSON shows it unchanged; templates print it as `2026-01-02 03:04:05 +0000 UTC`."""
 
     __slots__ = ()
 
@@ -53,7 +54,7 @@ class Time(str):
 
 
 class Duration(int):
-    """Nanoseconds: a number in JSON, `1m30s` when printed."""
+    """A duration in nanoseconds. JSON shows it as a number; templates print it as `1m30s`."""
 
     def shown(self) -> str:
         return duration_text(int(self))

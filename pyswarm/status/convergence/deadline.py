@@ -15,12 +15,13 @@ from pyswarm.status.convergence.progress import Progress, monitor
 from pyswarm.status.tasks import updating
 
 STANDSTILL = 30.0
-"""Seconds to wait while tasks are blocked and nothing else is happening: a node may join, or a task may stop."""
+"""Seconds to keep waiting while all remaining tasks are blocked, because a node may still join or another task may
+stop."""
 DEADLINE = 600.0
 """The default `progress_deadline`, in seconds."""
 FITS_NOWHERE = (
-    "No node can run the remaining tasks. They start as soon as one can. Add a node or a label, reserve fewer "
-    "resources, run fewer replicas, or run `pyswarm service rollback`."
+    "No node can run the remaining tasks. They start as soon as a node can. Add a node or a label, reserve "
+    "fewer resources, run fewer replicas, or run `pyswarm service rollback`."
 )
 NOT_THERE = (
     "The remaining tasks wait for a service that is not deployed. Deploy it, or remove it from `depends_on`."
@@ -34,14 +35,15 @@ NO_PROGRESS = "No progress for {:g} s. The managers keep trying; use `--timeout`
 
 @dataclass(slots=True)
 class ProgressDeadline:
-    """Tracks the progress of the awaited services, starting at `began`."""
+    """Tracks the progress of the services that a command waits for since the time `began`, and decides when to give
+    up."""
 
     began: float
     _best: dict[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
     _further: float = field(init=False)
     """When a service last made progress beyond its previous best."""
     _moving: float = field(init=False)
-    """When a task or an update was last able to proceed by itself."""
+    """The last time at which a task or an update could proceed without the user's help."""
 
     def __post_init__(self) -> None:
         self._further = self._moving = self.began
@@ -77,7 +79,8 @@ def _standstill(going: Iterable[Progress]) -> str:
 
 
 def _moves(each: Progress, service: Service, now: float) -> bool:
-    """Return whether the service proceeds by itself: a task is starting, or an update is between two batches."""
+    """Return whether the service is making progress without the user's help: a task is starting, or an update is
+    between two batches."""
     pause = update_config(service.spec.update).delay + monitor(service) + _canary_time(service)
     return any(lag.needs == "" for lag in each.lagging) or (updating(service) and now - each.since < pause)
 
@@ -93,5 +96,5 @@ def _canary_time(service: Service) -> float:
     return service.spec.canary.duration if service.spec.canary is not None else 0.0
 
 
-# Names from earlier releases.
+# Aliases for the names that earlier releases used.
 Patience = ProgressDeadline

@@ -43,55 +43,56 @@ from pyswarm.validation.constraints import keeps_tasks, node_matches, takes_new_
 
 Verdict = Literal["going", "stable", "failed"]
 Needs = Literal["", "turn", "service", "deploy", "place", "repair"]
-"""What a slot is waiting for: nothing, its turn in the update, another service, a service that is not deployed, a
-suitable node, or a fix for a task that fails on every start."""
+"""What a slot (replica) is waiting for: nothing, its turn in the update, another service, a service that is not
+deployed, a suitable node, or a fix for a task that fails on every start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lagging:
-    """A slot that has not converged."""
+    """A slot (replica) of a service that is not yet running the current spec."""
 
     name: str
-    """`web.2`."""
+    """The slot's name, such as `web.2`."""
     state: str
-    """`starting`, `pending`, ..."""
+    """The state of the slot's task, such as `starting` or `pending`."""
     reason: str = ""
     task_id: str = ""
     needs: Needs = ""
     troubled: bool = False
-    """Whether its task has an error, or replaces a task that failed."""
+    """Whether the slot's task has an error, or replaces a task that failed."""
     cause: Reason | None = None
     """Why the slot is not done; `reason` is its text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """One service at one moment."""
+    """How far one service has converged to its spec, at one point in time."""
 
     name: str
     running: int
-    """Slots that are done: running the current spec, or completed."""
+    """The number of slots (replicas) that are done: running the current spec, or completed."""
     desired: int
     verdict: Verdict
     why: str = ""
-    """For a failure, the reason."""
+    """The reason as text, if the service has failed."""
     lagging: tuple[Lagging, ...] = ()
     since: float = 0.0
-    """When its newest task started running. The service counts as stable some time after that."""
+    """When the service's newest task started running. The service counts as stable some time after that."""
     failing_task: str = ""
     """Id of a task whose log explains the failure; "" if there is none."""
     verb: str = "running"
     """`running`, or `completed` for jobs, and for services whose tasks run only once and have finished."""
     notes: tuple[str, ...] = ()
-    """Nodes that were left out, and why: `w2 is down: ...`."""
+    """Notes on nodes that the deploy skipped, and why, such as `w2 is down: ...`."""
     failure: Reason | None = None
     """Why the verdict is `failed`."""
     phase: str = ""
-    """The canary phase that its update is waiting in, which explains the lagging slots; "" outside it."""
+    """A description of the canary phase that the service's update is waiting in, which explains why slots are not done;
+    "" outside that phase."""
 
     @property
     def works(self) -> bool:
-        """Return whether a job's task is running. There is no deadline for that."""
+        """Return whether a task of this job is running. A command waits for a running job without a deadline."""
         return self.verb == "completed" and any(lag.state == "running" for lag in self.lagging)
 
 
@@ -112,7 +113,8 @@ def assess(
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
-    """A scheduled job has converged as soon as it exists: its next run may be a month away."""
+    """Return the progress of a cron job. It has converged as soon as it exists, because its next run may be a month
+    away."""
     up = sum(map(running, tasks))
     return Progress(
         name=service.spec.name, running=up, desired=up, verdict="stable", verb="running, scheduled"
@@ -120,7 +122,7 @@ def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
 
 
 class _Look:
-    """A snapshot of one service. A slot is a list of tasks, the newest first."""
+    """A snapshot of one service and its tasks, grouped by slot (replica) with the newest task first."""
 
     def __init__(self, service: Service, now: float, known: Known, tasks: Sequence[Task]) -> None:
         self.service = service
@@ -155,7 +157,8 @@ class _Look:
         return keeps_tasks(node, self.service) and live(task) and holds_resources(task)
 
     def done(self, slot: Sequence[Task]) -> Task | None:
-        """Return the task that completes its slot, if there is one."""
+        """Return the task by which this slot (replica) counts as converged: one that runs the current spec, or has
+        completed. Returns None if there is none."""
         if is_job(self.service):
             return next((task for task in slot if task.status.state == TaskState.COMPLETE), None)
         for task in slot:
@@ -166,7 +169,7 @@ class _Look:
         return newest if over and self._matcher.clean(newest) else None
 
     def left(self, slot: Sequence[Task]) -> bool:
-        """Return whether anything is still expected to happen in a slot that is not done."""
+        """Return whether a slot (replica) that has not converged may still do so."""
         newest = slot[0]
         if any(holds_resources(task) for task in slot if not wanted(task)):
             return True
@@ -184,7 +187,8 @@ class _Look:
 
 
 def _progress(look: _Look) -> Progress:
-    """Count the finished slots and list the others, without deciding the verdict."""
+    """Count the service's converged slots (replicas) and list the others, without deciding whether it has converged or
+    failed."""
     found = [(slot, look.done(slot)) for slot in look.slots]
     done = [task for _, task in found if task is not None]
     rest = [slot for slot, task in found if task is None and look.left(slot)]
@@ -280,7 +284,8 @@ def _no_place_for_next(service: Service) -> Reason | None:
 
 
 def _holds_back(look: _Look, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
-    """Return what a task is waiting for when its own record does not say."""
+    """Return what a task is waiting for, when its own record has no reason. It is inferred from the service's update
+    and the slot's other tasks."""
     if not wanted(task):
         return reason(Code.STOPPING)
     if running(task):
@@ -306,7 +311,7 @@ def _notes(look: _Look) -> Iterable[str]:
     if not is_global(look.service):
         return
     if not any(takes_new_tasks(node, look.service) for node in look.known.nodes.values()):
-        yield "no node can run its tasks now"
+        yield "no node can run the service's tasks now"
     running_on = {task.node_id for task in look.tasks if live(task) and running(task)}
     for node in sorted(look.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
         name = node.description.hostname or node.id

@@ -44,7 +44,8 @@ class Wait:
 
 
 class _Watched:
-    """The cluster's nodes and services, and the awaited services' tasks, kept current by events."""
+    """An in-memory copy of the cluster's nodes and services, and of the awaited services' tasks, kept up to date by
+    events."""
 
     def __init__(self, ids: Sequence[str]) -> None:
         self.ids = tuple(ids)
