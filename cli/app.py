@@ -138,7 +138,7 @@ class App:
         except (PyswarmError, OSError):
             return ""
         _check_disk(config.state)
-        trouble = nodeconfig.trouble(config)
+        trouble = nodeconfig.registration_problem(config)
         if trouble.lasting:
             return trouble.text
         if config.role != "manager":

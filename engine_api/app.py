@@ -86,7 +86,7 @@ ROUTES: tuple[Route, ...] = (
 """All routes served. docs/reference/docker-compatibility.md lists the same ones."""
 BEGUN = web.RequestKey("begun", bool)
 """The key under which a request records that its response headers have been sent."""
-HEARD = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
+USED_CONNECTIONS = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
 """The connections on which at least one request has arrived."""
 _MISSING = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
 """Matches the managers' "no such ..." errors, which are rewritten to the "... not found" that Docker's clients look
@@ -101,7 +101,7 @@ def application(backend: Backend) -> web.Application:
     app = web.Application(middlewares=[_error_middleware], client_max_size=MAX_JSON)
     app.on_response_prepare.append(_add_server_headers)
     app.on_response_prepare.append(raw_body.answering)
-    app[HEARD] = WeakSet()
+    app[USED_CONNECTIONS] = WeakSet()
     app[attach.KEY] = attach.Attached()
     app[execs.KEY] = execs.Execs()
     app[buildkit.KEY] = buildkit.Server(backend)
@@ -138,7 +138,7 @@ async def _add_server_headers(request: web.Request, response: web.StreamResponse
 async def _error_middleware(request: web.Request, handler: Next) -> web.StreamResponse:
     """Convert every error to a JSON response with a message."""
     if request.transport is not None:
-        request.app[HEARD].add(request.transport)
+        request.app[USED_CONNECTIONS].add(request.transport)
     try:
         if request.get_extra_info("ssl_object") is not None:
             caller(request)  # rejects a node's certificate on every route

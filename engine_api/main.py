@@ -17,7 +17,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from engine_api.app import HEARD, serving
+from engine_api.app import USED_CONNECTIONS, serving
 from engine_api.http.raw_body import Recorder
 from engine_api.http.request import Backend
 from engine_api.metrics import exporting
@@ -38,7 +38,7 @@ IDLE = 300.0
 """Seconds without a client after which the process exits."""
 CONNECTIONS = 1_000
 """Maximum number of concurrent clients. Further connections are closed."""
-PATIENCE = 10.0
+HANDSHAKE_TIMEOUT = 10.0
 """Seconds that a client has for the TLS handshake, and again for sending its first request's headers."""
 SHORT_OF_FILES = 1.0
 """Seconds before accepting again after the process ran out of file descriptors."""
@@ -101,7 +101,10 @@ class Server:
         try:
             if far:
                 transport, _ = await loop.connect_accepted_socket(
-                    server, connection, ssl=_tls(self._backend.config), ssl_handshake_timeout=PATIENCE
+                    server,
+                    connection,
+                    ssl=_tls(self._backend.config),
+                    ssl_handshake_timeout=HANDSHAKE_TIMEOUT,
                 )
             else:
                 transport, _ = await loop.connect_accepted_socket(lambda: Recorder(server()), connection)
@@ -109,7 +112,7 @@ class Server:
             log.info("cannot set up the connection with a Docker client: %s", error)
             connection.close()
             return
-        loop.call_later(PATIENCE, _hang_up, transport, runner.app)
+        loop.call_later(HANDSHAKE_TIMEOUT, _hang_up, transport, runner.app)
 
 
 def _server(runner: web.AppRunner) -> web.Server:
@@ -119,7 +122,7 @@ def _server(runner: web.AppRunner) -> web.Server:
 
 def _hang_up(transport: asyncio.Transport, app: web.Application) -> None:
     """Abort the connection if the client has not sent any request headers yet."""
-    if transport not in app[HEARD]:
+    if transport not in app[USED_CONNECTIONS]:
         transport.abort()
 
 

@@ -35,7 +35,7 @@ MAX_CHANGES = 2_000
 """The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
 with the users' requests first."""
 LOST_MEANWHILE = "this manager lost leadership while the write was in progress: check whether it was applied"
-SHORT_ROUND, LONGEST_BREATH = 0.005, 0.2
+SHORT_ROUND, LONGEST_PAUSE = 0.005, 0.2
 """Two durations in seconds. If an iteration of the control loop blocks the process for longer than the first, the loop
 then pauses for as long as it blocked, but at most for the second. This leaves time for heartbeats, the leader's lease
 and client streams, and lets new requests share the next iteration."""
@@ -45,7 +45,7 @@ UNSETTLED_PAUSE = 0.1
 """Seconds before the control loop's next iteration if the reconcilers still had work left after the last one."""
 LONGEST_WAIT = 10.0
 """The longest sleep in seconds, so that changes of the system clock are noticed."""
-STANDSTILL = 1.0
+CLOCK_TOLERANCE = 1.0
 """The largest backward clock step, in seconds, that is handled by waiting for the clock to catch up."""
 MAX_ATTEMPTS = 5
 """How many times a request is tried, when its write conflicts with a concurrent change, before it fails."""
@@ -108,7 +108,7 @@ class Controller:
         self._busy = 0.0
         """Seconds for which the control loop's current iteration has blocked the event loop."""
         self._set_forward = set_forward
-        self._latest, self._looked = 0.0, 0.0
+        self._latest, self._latest_monotonic = 0.0, 0.0
         """The time of the last round, on the wall clock and on the monotonic clock."""
         self._left_out = 0.0
         """Seconds by which the system clock has jumped forward since the last commit."""
@@ -170,7 +170,7 @@ class Controller:
                     await self._exclusively(self._reload())
                 await self._exclusively(self._round())
                 if self._busy > SHORT_ROUND:
-                    await asyncio.sleep(min(self._busy, LONGEST_BREATH))
+                    await asyncio.sleep(min(self._busy, LONGEST_PAUSE))
                 if self._reload_needed or self._inbox:
                     continue
                 if self._planner.idle:
@@ -262,14 +262,14 @@ class Controller:
         future."""
         now, running = self._clock.now(), self._clock.monotonic()
         gone = now - self._latest
-        if gone < -STANDSTILL:
+        if gone < -CLOCK_TOLERANCE:
             log.warning("this machine's clock was set back by %.0f s", -gone)
             self._planner.everything()
             self._latest = now
-        elif self._latest and gone - (running - self._looked) > STANDSTILL:
-            self._left_out += gone - (running - self._looked)
+        elif self._latest and gone - (running - self._latest_monotonic) > CLOCK_TOLERANCE:
+            self._left_out += gone - (running - self._latest_monotonic)
             log.warning("this machine's clock was set forward by %.0f s", self._left_out)
-        self._latest, self._looked = max(now, self._latest), running
+        self._latest, self._latest_monotonic = max(now, self._latest), running
         return self._latest
 
     def _compensate_clock_jump(self, now: float) -> None:

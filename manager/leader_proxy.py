@@ -47,7 +47,7 @@ FOR_CALLER = frozenset({"CA", "Raft"})
 redirected."""
 READS = frozenset({"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA"})
 """Read-only methods, which are retried on the next leader if the current one is lost."""
-LOOKS = (RotateRequest(), UnlockKeyRequest())
+READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())
 """Read-only requests to methods that can also write."""
 
 
@@ -258,7 +258,7 @@ def _lost() -> Unavailable:
 
 
 def _reads(method: Method, request: object) -> bool:
-    return method.name in READS or request in LOOKS
+    return method.name in READS or request in READ_ONLY_REQUESTS
 
 
 def forwardable(method: Method) -> bool:

@@ -21,7 +21,7 @@ from manager.controller import Controller
 from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.image_prefetch import ImagePrefetch
-from manager.dispatcher.machines import SilentMachines
+from manager.dispatcher.machines import MachineProber
 from manager.dispatcher.records import still_down
 from manager.dispatcher.service import Dispatcher
 from manager.gc_tuning import Garbage
@@ -170,7 +170,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             group.create_task(dispatcher.watch_heartbeats())
             group.create_task(ImagePrefetch(controller, broker).run())
-            group.create_task(SilentMachines(controller, answering).run())
+            group.create_task(MachineProber(controller, answering).run())
             locks = Locks(asyncio.Lock)
             for part in (VolumeMover, VolumeReplicator, BackupScheduler):
                 group.create_task(

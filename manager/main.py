@@ -96,7 +96,7 @@ class Manager:
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
         self._proxies = {
-            "Control": LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.trouble),
+            "Control": LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.recent_failure),
             "Dispatcher": LeaderProxy("Dispatcher", None),
             "CA": LeaderProxy("CA", self._connect),
             "Raft": LeaderProxy("Raft", self._connect),

@@ -89,8 +89,8 @@ class Timers:
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
         for key, when in plan.wake.items():
-            former = self._at.get((index, key))
-            if former is None or when < former or (when > former and key in answered):
+            previous = self._at.get((index, key))
+            if previous is None or when < previous or (when > previous and key in answered):
                 self._at[index, key] = when
                 heapq.heappush(self._heap, (when, index, key))
         if len(self._heap) > 2 * len(self._at) + _HEAP_SLACK:

@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 
 PAUSE = 1.0
 """Seconds before the server is started again after it has failed."""
-PATIENCE = 5.0
+STOP_TIMEOUT = 5.0
 """Seconds that the server has to exit before it is killed."""
 
 
@@ -65,7 +65,7 @@ async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, 
         if process.returncode is None:
             process.terminate()
             with suppress(TimeoutError):
-                async with asyncio.timeout(PATIENCE):
+                async with asyncio.timeout(STOP_TIMEOUT):
                     await process.wait()
         if process.returncode is None:
             process.kill()

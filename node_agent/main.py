@@ -70,7 +70,7 @@ from pyswarm.host.limits import (
     raise_inotify_limit,
     restart_after_thread_exhaustion,
 )
-from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
+from pyswarm.host.nodeconfig import NodeConfig, RegistrationProblem, record_registration_problem
 from pyswarm.host.spans import timed, watch_stalls, write_on_signal
 from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate, alive
@@ -359,7 +359,7 @@ class Agent:
 
     def _note_session(self, manager: str) -> None:
         if manager:
-            keep_trouble(self._config, None)
+            record_registration_problem(self._config, None)
             self._config.session_file.write_text(f"{manager}\n")
         else:
             self._config.session_file.unlink(missing_ok=True)
@@ -376,10 +376,10 @@ class Agent:
                     ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` "
                     "on one manager"
                 )
-            found = Trouble(f"{ended}, so the managers reject it: {way}", lasting=True)
+            found = RegistrationProblem(f"{ended}, so the managers reject it: {way}", lasting=True)
         else:
-            found = Trouble(str(reason), lasting=isinstance(reason, Removed))
-        keep_trouble(self._config, found)
+            found = RegistrationProblem(str(reason), lasting=isinstance(reason, Removed))
+        record_registration_problem(self._config, found)
 
     def _images_in_use(self) -> list[str]:
         """Return the images of the tasks that have not ended, and of standalone containers, which can start again."""

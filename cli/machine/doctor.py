@@ -85,7 +85,7 @@ def _check_this_machine(app: App) -> Report:
     config, more = None, ()
     with contextlib.suppress(NotFound):
         config = nodeconfig.load(app.state_dir)
-        trouble = nodeconfig.trouble(config).text
+        trouble = nodeconfig.registration_problem(config).text
         more = (Finding(check="managers", text=trouble, severe=True),) if trouble else ()
     now = app.now()
     ways = health.ways_to(config.managers if config else ())

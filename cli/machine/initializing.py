@@ -24,7 +24,7 @@ from cli.machine import disk, leaving
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
 from pyswarm.host import daemons, nodeconfig, supervisor, tmpfs
-from pyswarm.host.daemons import last_words, start, stop, systemd_runs
+from pyswarm.host.daemons import last_log_lines, start, stop, systemd_runs
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec, RaftSettings
 
@@ -215,19 +215,19 @@ def wait_up(config: NodeConfig) -> None:
     sign = config.socket if manages else config.session_file
 
     def settled() -> bool:
-        found = nodeconfig.trouble(config)
+        found = nodeconfig.registration_problem(config)
         return sign.exists() or found.lasting or (bool(found.text) and not manages)
 
     failure = daemons.wait_until(config, settled, START_TIMEOUT)
     if sign.exists():
         return
-    if (found := nodeconfig.trouble(config)).text:
+    if (found := nodeconfig.registration_problem(config)).text:
         raise Unavailable(
             found.text if found.lasting else f"this node is running, but no manager accepts it: {found.text}"
         )
     if failure:
         raise Unavailable(
-            f"the daemons did not start ({failure}). Their last log lines:\n{last_words(config)}"
+            f"the daemons did not start ({failure}). Their last log lines:\n{last_log_lines(config)}"
         )
 
 
@@ -518,7 +518,7 @@ async def _ready(config: NodeConfig) -> InitResult:
                 reason = str(error)
         if failure := watch.failure():
             raise Unavailable(
-                f"the node did not become ready ({failure}): {reason}. Last log lines:\n{last_words(config)}"
+                f"the node did not become ready ({failure}): {reason}. Last log lines:\n{last_log_lines(config)}"
             )
         await asyncio.sleep(daemons.poll_pause(time.monotonic() - began))
 

@@ -97,7 +97,7 @@ def _wait_manages(config: NodeConfig) -> None:
         raise Unavailable(
             f"this node has joined, but its manager has not become a voting member ({failure}). "
             f"It keeps trying; to stop that, run `pyswarm node demote "
-            f"{config.node_id}` on another manager\n{daemons.last_words(config)}"
+            f"{config.node_id}` on another manager\n{daemons.last_log_lines(config)}"
         )
 
 
@@ -107,7 +107,7 @@ def _wait_registered(config: NodeConfig) -> None:
         raise Unavailable(
             f"the agent has not registered with a manager ({failure}), so this machine has not joined. "
             f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm {config.node_id}`\n"
-            + daemons.last_words(config)
+            + daemons.last_log_lines(config)
         )
 
 

@@ -63,7 +63,7 @@ def leave(
         raise Conflict(asyncio.run(_why_not(config)))
     announce(doomed)
     untold: list[str] = []
-    if config.role == "manager" and not nodeconfig.trouble(config).lasting:
+    if config.role == "manager" and not nodeconfig.registration_problem(config).lasting:
         config = _resigned(config, untold)
     stop(config)
     take_down(config, purge=purge)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TextIO
 
 from pyswarm.clock import Clock
 from pyswarm.status.convergence.progress import Progress
-from pyswarm.status.convergence.wait import MOST_REASONS, Wait, converged, last_words, reason_of
+from pyswarm.status.convergence.wait import MOST_REASONS, Wait, closing_lines, converged, reason_of
 from pyswarm.status.pending_reasons import change_key
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class _Lines(_View):
                 print(text, file=self._out, flush=True)
 
     def finish(self, found: Sequence[Progress]) -> None:
-        for line in last_words(found):
+        for line in closing_lines(found):
             print(line, file=self._out, flush=True)
 
 
@@ -94,7 +94,7 @@ class _Bars(_View):
     def finish(self, found: Sequence[Progress]) -> None:
         width, _ = shutil.get_terminal_size()
         lines = block(found, 0.0, width, len(found))[: len(found)]
-        self._draw([*lines, *last_words(found)])
+        self._draw([*lines, *closing_lines(found)])
 
     def close(self) -> None:
         self._out.write("\x1b[?25h")

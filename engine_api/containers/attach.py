@@ -27,7 +27,7 @@ from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session, TerminalUser
 from pyswarm.specs import ContainerSpec
 
-LAST_WORDS = 1.0
+DISCONNECT_GRACE = 1.0
 """Seconds allowed, when an attached client disconnects, for its last input to reach the process and for the process's
 reply to come back."""
 
@@ -94,7 +94,7 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
     keys = Keys(call.text("detachKeys") or DETACH_KEYS) if spec.tty else None
     attached = call.request.app[KEY]
     attached.add(container.id, session)
-    heard, since = Heard(peer), call.backend.clock.now()
+    counting, since = CountingClient(peer), call.backend.clock.now()
     try:
         task = live(container) if container.running else await _wait_for_start(call.client, container)
         if task is not None:
@@ -102,29 +102,29 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
             wish = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
             with suppress(PyswarmError):  # it exited before we could attach: `start` and `wait` report how
                 try:
-                    await _talk(session.talk(call.client, wish, heard, keys), heard, spec)
+                    await _talk(session.talk(call.client, wish, counting, keys), counting, spec)
                 except Unavailable:
-                    await _resume_from_logs(call.client, container, heard, since)
+                    await _resume_from_logs(call.client, container, counting, since)
                 if keys is not None and keys.complete:
                     in_container(call, container, "detach")
     finally:
         attached.remove(container.id, session)
 
 
-async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: ContainerSpec) -> None:
+async def _talk(talking: Coroutine[None, None, int], counting: CountingClient, spec: ContainerSpec) -> None:
     """Run an attach session until the process exits. If the container's stdin stays open, a client can also detach by
     closing its own stdin, as in `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
         await talking
         return
-    async with run_concurrently(talking, heard.silent.wait()) as (talk, silent):
+    async with run_concurrently(talking, counting.silent.wait()) as (talk, silent):
         await until_first(talk, silent)
-        await until_first(talk, timeout=LAST_WORDS)
+        await until_first(talk, timeout=DISCONNECT_GRACE)
         if talk.done():
             talk.result()
 
 
-class Heard:
+class CountingClient:
     """Wraps an attached client, and counts the bytes sent to it on each stream."""
 
     def __init__(self, peer: TerminalUser) -> None:
@@ -145,16 +145,18 @@ class Heard:
         return data
 
 
-async def _resume_from_logs(client: Client, container: Container, heard: Heard, since: float) -> None:
+async def _resume_from_logs(
+    client: Client, container: Container, counting: CountingClient, since: float
+) -> None:
     """Continue the output from the container's logs after a leader change has cut the connection to the process."""
-    known = Counter(heard.sent)
+    known = Counter(counting.sent)
     now = await find(client, container.id)
     async with aclosing(followed(client, now, replace(_logs_of(now), follow=True, since=since))) as messages:
         async for message in messages:
             new = message.data[known[message.stream] :]
             known[message.stream] -= len(message.data) - len(new)
             if new:
-                await heard.write(message.stream, new)
+                await counting.write(message.stream, new)
 
 
 def _logs_of(container: Container) -> LogsRequest:

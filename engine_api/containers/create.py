@@ -14,7 +14,7 @@ from engine_api.containers import extra_fields, free_ports, host_config, naming,
 from engine_api.containers.lifecycle import discard_if_over
 from engine_api.containers.logs_stats import find, no_image
 from engine_api.containers.view import Container
-from engine_api.events.local_events import tell
+from engine_api.events.local_events import publish
 from engine_api.http.request import Call, Route, answer
 from engine_api.structs import platforms
 from engine_api.structs.fields import Json, as_object, as_text
@@ -84,7 +84,7 @@ async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
         for each in plain:
             wanted = MakeVolume(name=each.source, labels=each.volume_labels)
             if each.source not in known and await node_client.ask(call.client, wanted):
-                tell(call, "volume", "create", each.source, {"driver": "local"})
+                publish(call, "volume", "create", each.source, {"driver": "local"})
 
 
 async def _image(client: Client, name: str) -> Json:

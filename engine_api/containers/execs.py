@@ -124,7 +124,7 @@ async def create(call: Call) -> web.Response:
     Keys(keys or DETACH_KEYS)
     streams = [name for name, key in _ATTACHED.items() if as_bool(body.get(key), key)]
     made = call.request.app[KEY].add(container, start, keys, streams)
-    in_container(call, container, f"exec_create: {_told(argv)}", execID=made.id)
+    in_container(call, container, f"exec_create: {_event_command(argv)}", execID=made.id)
     return answer({"Id": made.id}, 201)
 
 
@@ -136,7 +136,7 @@ async def _user_problem(client: Client, task: Task, user: str) -> str:
     return ""
 
 
-def _told(argv: Sequence[str]) -> str:
+def _event_command(argv: Sequence[str]) -> str:
     """Format a command as Docker's exec events do, always with a space after the program's name."""
     return f"{argv[0]} {' '.join(argv[1:])}"
 
@@ -158,7 +158,7 @@ async def start(call: Call) -> web.StreamResponse:
         await second.write("stdout", f"{text}\r\n".encode())
         return second.close()
     live(await find(call.client, asked.container.id))
-    in_container(call, asked.container, f"exec_start: {_told(asked.start.argv)}", execID=asked.id)
+    in_container(call, asked.container, f"exec_start: {_event_command(asked.start.argv)}", execID=asked.id)
     if all(size := _size(body.get("ConsoleSize"))):
         await asked.session.resize(*size)
     if as_bool(body.get("Detach"), "Detach"):

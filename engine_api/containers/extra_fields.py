@@ -133,7 +133,7 @@ def updated(kept: str, changes: Json, shown: Json) -> str:
     return json.dumps(more, separators=(",", ":")) if any(more.values()) else ""
 
 
-def says(kept: str, name: str) -> bool:
+def has_field(kept: str, name: str) -> bool:
     """Return whether a container's stored extra fields include this HostConfig field."""
     return bool(kept) and name in json.loads(kept)["HostConfig"]
 

@@ -13,7 +13,7 @@ from engine_api.http.request import Call
 
 HELD = 16 << 20
 """The number of log bytes buffered for a client that follows a log but is not reading yet."""
-PATIENCE = 10.0
+REMOVAL_WAIT = 10.0
 """The maximum number of seconds that a container's removal waits for clients that follow its log."""
 
 _FOLLOWERS: dict[asyncio.Future[None], str] = {}
@@ -37,4 +37,4 @@ def following(call: Call, id: str) -> Generator[None]:
 async def served(id: str) -> None:
     """Wait until an exited container's whole log has been sent to the clients that follow it."""
     if ends := [over for over, its in _FOLLOWERS.items() if its == id]:
-        await asyncio.wait(ends, timeout=PATIENCE)
+        await asyncio.wait(ends, timeout=REMOVAL_WAIT)

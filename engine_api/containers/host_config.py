@@ -263,7 +263,7 @@ def _resources(host: Json) -> ResourceRequirements:
     )
 
 
-def said(body: Json) -> Json:
+def requested_changes(body: Json) -> Json:
     """Return the fields to change from the body of `POST /containers/ID/update`. Empty values are ignored, except for
     PidsLimit, where 0 removes the limit as -1 does."""
     changes = as_object({name: value for name, value in body.items() if value}, "body")
@@ -273,8 +273,8 @@ def said(body: Json) -> Json:
 
 
 def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
-    """Apply the limits and restart policy in `changes` (as returned by `said`) to the spec. Raises Invalid or
-    Conflict."""
+    """Apply the limits and restart policy in `changes` (as returned by `requested_changes`) to the spec. Raises Invalid
+    or Conflict."""
     present = host_config(spec, (), "")
     known = {name for _, name in CGROUP_SETTINGS} | {name for _, name, _ in _RATES}
     known |= {"Memory", "MemorySwap", "MemorySwappiness", "NanoCpus", "PidsLimit"}

@@ -19,7 +19,7 @@ from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, live, refreshed
 from engine_api.containers.store import changeable, standalone_service
 from engine_api.containers.view import Container, containers, exit_code
-from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
+from engine_api.containers.watch import STATUS_TIMEOUT, NotStarted, end, removal, seen, started
 from engine_api.events.local_events import in_container
 from engine_api.http.lists import encoded
 from engine_api.http.request import Call, Route, answer, begun, done
@@ -218,7 +218,7 @@ async def kill(call: Call) -> web.Response:
         if container.service is not None and container.spec.restart.condition != "none":
             # Docker does not restart a container that the user killed
             await call.client.amend(container.service, _stopped)
-        await until_first(ended, timeout=PATIENCE)
+        await until_first(ended, timeout=STATUS_TIMEOUT)
     await discard_if_over(call.client, container)
     return done(204)
 
@@ -369,7 +369,7 @@ async def update(call: Call) -> web.Response:
     """Change the resource limits and restart policy of a running or stopped container."""
     container = await find(call.client, call.part("id"))
     service = changeable(container, "use `docker service update` to change its limits")
-    changes = host_config.said(as_object(await call.body(), "body"))
+    changes = host_config.requested_changes(as_object(await call.body(), "body"))
     task = host_config.updated(service.spec.task, changes)
     if container.auto_remove and task.restart.condition != "none":
         raise Conflict("Restart policy cannot be updated because AutoRemove is enabled for the container")

@@ -44,7 +44,7 @@ async def ls(call: Call) -> web.StreamResponse:
             for each in found:
                 written = await _written(client, each, sizes) if sized else None
                 sources = each, each.described(now), networks, images, call.backend.config.state_dir, written
-                entries.add(_place(each), _TOLD.of(each.id, *sources))
+                entries.add(_place(each), _ENTRY_CACHE.of(each.id, *sources))
         return await sent_in_parts(call, choice.among(entries))
 
 
@@ -124,7 +124,7 @@ def _entry(
     return entry if written is None else with_size(entry, written, images)
 
 
-_TOLD = Entries(_entry)
+_ENTRY_CACHE = Entries(_entry)
 
 
 def with_size(entry: Mapping[str, Any], written: int, images: Mapping[str, Json]) -> Mapping[str, Any]:

@@ -49,7 +49,7 @@ async def connect(call: Call) -> web.Response:
             "container sharing network namespace with another container or host cannot be connected to any other "
             "network"
         )
-    if mode == "none" and not extra_fields.says(container.asked, "NetworkMode"):
+    if mode == "none" and not extra_fields.has_field(container.asked, "NetworkMode"):
         raise Invalid(
             "container cannot be connected to multiple networks with one of the networks in private (none) mode"
         )

@@ -157,7 +157,7 @@ def _of_network(config: Json, host: Json) -> Iterator[str]:
             "port publishing and the container type network mode": host.get("PortBindings")
             or host.get("PublishAllPorts"),
         }
-        yield from (f"conflicting options: {what}" for what, said in own.items() if said)
+        yield from (f"conflicting options: {what}" for what, conflicts in own.items() if conflicts)
     if mode == "host" and host.get("Links"):
         yield "conflicting options: host type networking can't be used with links"
     for text in _texts(host, "ExtraHosts"):

@@ -18,7 +18,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import last_made
 
-PATIENCE = 10.0
+STATUS_TIMEOUT = 10.0
 """Maximum number of seconds to wait for the managers to learn of a change on a node."""
 
 
@@ -62,16 +62,19 @@ async def end(client: Client, container: Container, *, or_restart: bool = False)
     raise NotFound(f"No such container: {container.id}")
 
 
-def follows(task: Task, former: Task | None) -> bool:
-    """Return whether `task` was created after `former`, another task of the same service."""
-    return former is None or last_made((former, task)) is not former
+def follows(task: Task, previous: Task | None) -> bool:
+    """Return whether `task` was created after `previous`, another task of the same service."""
+    return previous is None or last_made((previous, task)) is not previous
 
 
 async def seen(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:
     """Wait until the managers have recorded a change that a node made to a task, so that the client's next request sees
     it."""
     with suppress(TimeoutError):
-        async with asyncio.timeout(PATIENCE), aclosing(changes(client, "task", "id", task.id)) as events:
+        async with (
+            asyncio.timeout(STATUS_TIMEOUT),
+            aclosing(changes(client, "task", "id", task.id)) as events,
+        ):
             async for event in events:
                 now = event.object.task
                 if now is not None and (holds(now.status) or terminal(now.status.state)):
@@ -88,13 +91,13 @@ async def removal(client: Client, service: Service) -> None:
                 return
 
 
-async def started(client: Client, service: Service, former: Task | None) -> Task:
-    """Wait until the service's next task after `former` has started its process, and return it. Raises NotStarted with
-    the reason if it cannot start."""
+async def started(client: Client, service: Service, previous: Task | None) -> Task:
+    """Wait until the service's next task after `previous` has started its process, and return it. Raises NotStarted
+    with the reason if it cannot start."""
     async with aclosing(changes(client, "task", "service", service.id)) as events:
         async for event in events:
             task = event.object.task
-            if task is None or not follows(task, former) or event.action == "remove":
+            if task is None or not follows(task, previous) or event.action == "remove":
                 continue
             status = task.status
             if status.started_at:

@@ -18,7 +18,7 @@ from engine_api.http.request import Call
 from pyswarm.images.references import familiar, parse
 from pyswarm.objects import Network
 
-Told = tuple[str, str, str, Mapping[str, str]]
+LocalEvent = tuple[str, str, str, Mapping[str, str]]
 """The content of a local event: its type, action, object id and attributes."""
 KEPT = 256
 """Number of events kept for clients that request past events; the same as in Docker."""
@@ -31,7 +31,7 @@ class LocalEventBus:
         self._listeners: set[asyncio.Queue[Message]] = set()
         self._past: deque[Message] = deque(maxlen=KEPT)
 
-    def tell(self, message: Message) -> None:
+    def publish(self, message: Message) -> None:
         self._past.append(message)
         for queue in self._listeners:
             queue.put_nowait(message)
@@ -56,51 +56,51 @@ class LocalEventBus:
             self._listeners.discard(queue)
 
 
-KEY = web.AppKey("deeds", LocalEventBus)
+KEY = web.AppKey("local_events", LocalEventBus)
 
 
 def in_container(call: Call, container: Container, action: str, **attributes: str) -> None:
     """Publish an event for an action on a container."""
-    told = container_message(container, action, call.backend.clock.now(), attributes)
-    call.request.app[KEY].tell(told)
+    event = container_message(container, action, call.backend.clock.now(), attributes)
+    call.request.app[KEY].publish(event)
 
 
-def tell(call: Call, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
+def publish(call: Call, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
     """Publish a Docker event for an action on this node that concerns neither a container nor an image."""
     now = call.backend.clock.now()
-    call.request.app[KEY].tell(message(kind, action, id, attributes, now, "local"))
+    call.request.app[KEY].publish(message(kind, action, id, attributes, now, "local"))
 
 
 def to_image(call: Call, action: str, id: str, name: str = "") -> None:
     """Publish an event for an action on an image. Without a name, the id is used as the name."""
     id = id if id.startswith("sha256:") else f"sha256:{id}"
-    tell(call, "image", action, id, {"name": name or id})
+    publish(call, "image", action, id, {"name": name or id})
 
 
 def on_network(call: Call, network: Network, action: str, container: Container) -> None:
     """Publish an event for a running container that connected to or disconnected from a network."""
-    tell(call, "network", action, network.id, membership(network, container))
+    publish(call, "network", action, network.id, membership(network, container))
 
 
 # ------------------------------------------------------------------------------------------- by their answers
 
 
-def _pulled(call: Call, answer: Any) -> Iterator[Told]:
+def _pulled(call: Call, answer: Any) -> Iterator[LocalEvent]:
     if name := call.text("fromImage"):
         tag = call.text("tag")
         yield _by_name("pull", f"{name}{'@' if ':' in tag else ':'}{tag}" if tag else name)
 
 
-def _pushed(call: Call, answer: Any) -> Iterator[Told]:
+def _pushed(call: Call, answer: Any) -> Iterator[LocalEvent]:
     yield _by_name("push", call.part("name") + (f":{call.text('tag')}" if call.text("tag") else ""))
 
 
-def _by_name(action: str, text: str) -> Told:
+def _by_name(action: str, text: str) -> LocalEvent:
     """Build a pull or push event, in which Docker uses the image's name as its id."""
     return "image", action, familiar(text), {"name": familiar(parse(text).repository)}
 
 
-def _removed(call: Call, answer: Any) -> Iterator[Told]:
+def _removed(call: Call, answer: Any) -> Iterator[LocalEvent]:
     rows = cast("list[Mapping[str, str]]", answer)
     gone = next((row["Deleted"] for row in rows if "Deleted" in row), "")
     for row in rows:
@@ -108,22 +108,22 @@ def _removed(call: Call, answer: Any) -> Iterator[Told]:
         yield "image", "delete" if "Deleted" in row else "untag", id, {"name": id}
 
 
-def _destroyed(call: Call, answer: Any) -> Iterator[Told]:
+def _destroyed(call: Call, answer: Any) -> Iterator[LocalEvent]:
     yield "volume", "destroy", call.part("name"), {"driver": "local"}
 
 
-def _made(call: Call, answer: Any) -> Iterator[Told]:
+def _made(call: Call, answer: Any) -> Iterator[LocalEvent]:
     yield "volume", "create", answer["Name"], {"driver": answer["Driver"]}
 
 
-def _pruned(kind: str) -> Callable[[Call, Any], Iterator[Told]]:
-    def told(call: Call, answer: Any) -> Iterator[Told]:
+def _pruned(kind: str) -> Callable[[Call, Any], Iterator[LocalEvent]]:
+    def events(call: Call, answer: Any) -> Iterator[LocalEvent]:
         yield kind, "prune", "", {"reclaimed": str(answer.get("SpaceReclaimed", 0))}
 
-    return told
+    return events
 
 
-ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[Told]]] = {
+ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[LocalEvent]]] = {
     ("POST", "/images/create"): _pulled,
     ("POST", "/images/{name:.+}/push"): _pushed,
     ("DELETE", "/images/{name:.+}"): _removed,
@@ -140,10 +140,10 @@ ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[Told]]] = {
 
 def answered(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:
     """Publish the events for a completed request."""
-    told = ROUTES.get(route)
-    if told is None or response.status >= 400:
+    derive = ROUTES.get(route)
+    if derive is None or response.status >= 400:
         return
     body = response.body if isinstance(response, web.Response) else None
     answer = json.loads(body) if isinstance(body, bytes) and body else None
-    for kind, action, id, attributes in told(call, answer):
-        tell(call, kind, action, id, attributes)
+    for kind, action, id, attributes in derive(call, answer):
+        publish(call, kind, action, id, attributes)

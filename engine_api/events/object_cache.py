@@ -54,15 +54,15 @@ class Memory:
             now = watched(obj)
             changed = before is None or now != before
             event = replace(event, action="create" if before is None else "update")
-            told = messages(event, obj, before, self._own, self._networks) if changed else []
+            converted = messages(event, obj, before, self._own, self._networks) if changed else []
         elif event.action == "exists":
-            told = []
+            converted = []
         else:
-            told = messages(event, obj, before, self._own, self._networks)
+            converted = messages(event, obj, before, self._own, self._networks)
         self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
         if event.action == "remove":
             self._forget(event.id)
-        return [] if self._elsewhere(obj) else told
+        return [] if self._elsewhere(obj) else converted
 
     def _elsewhere(self, obj: Object) -> bool:
         if isinstance(obj, Service) and obj.spec.standalone:
@@ -72,14 +72,14 @@ class Memory:
     def _forget_missing(self, time: float) -> list[Message]:
         """Return removal events for objects that disappeared while there was no leader. Only their names are known."""
         gone = [id for id in self._watched if id not in self._found]
-        told = [
+        converted = [
             message(kind, "remove", id, {"name": name}, time)
             for id, (kind, name) in ((id, self._names[id]) for id in gone)
             if kind in NOUNS and id not in self._own
         ]
         for id in gone:
             self._forget(id)
-        return told
+        return converted
 
     def _forget(self, id: str) -> None:
         for known in (self._watched, self._names, self._own, self._networks):

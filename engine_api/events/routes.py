@@ -37,9 +37,9 @@ async def events(call: Call) -> web.StreamResponse:
         raise Invalid(
             f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
         )
-    person = caller(call.request)
+    user = caller(call.request)
     # Local events are not attributed to stacks, so they cannot be filtered by a user's permissions.
-    stranger = person is not None and person.role == "user"
+    stranger = user is not None and user.role == "user"
     node = await own_node(call)
     stranger = stranger or node not in ("", call.backend.config.node_id)  # they happen on this node
 
@@ -47,7 +47,7 @@ async def events(call: Call) -> web.StreamResponse:
         if passes(message, filters):
             await response.write(json.dumps(message, separators=(",", ":")).encode() + b"\n")
 
-    with known.listen() as deeds:
+    with known.listen() as local_events:
         past = deque(known.since(since) if since and not stranger else ())
         replayed, last = asyncio.Event(), (call.moment("until") or math.inf) * 1e9
 
@@ -56,7 +56,7 @@ async def events(call: Call) -> web.StreamResponse:
                 async with asyncio.timeout(PAST if past else 0):
                     await replayed.wait()
             await _until(past, last, write)
-            async for message in deeds:
+            async for message in local_events:
                 if not stranger:
                     await write(message)
 
@@ -116,10 +116,10 @@ async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> Asy
                         memory.begun = True
                         yield {}
                         continue
-                    told = memory.messages(event)
+                    converted = memory.messages(event)
                     if event.time < since or (until and event.time > until):
                         continue
-                    for message in told:
+                    for message in converted:
                         yield message
             return
         except Unavailable as error:

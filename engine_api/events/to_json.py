@@ -105,22 +105,22 @@ def messages(
         return _of_own(event, obj, before)
     if event.kind not in NOUNS or (isinstance(obj, Network) and event.action == "update"):
         return []
-    told = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
-    if event.action == "update" and isinstance(obj, Node) and not told:
+    changes = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
+    if event.action == "update" and isinstance(obj, Node) and not changes:
         return []  # only heartbeat data changed
     if isinstance(obj, Network) and obj.spec.scope == "local":
         action = "destroy" if event.action == "remove" else event.action
         attributes = {"name": event.name, "type": obj.spec.driver.name}
         return [message("network", action, event.id, attributes, event.time, "local")]
-    return [message(event.kind, event.action, event.id, {"name": event.name, **told}, event.time)]
+    return [message(event.kind, event.action, event.id, {"name": event.name, **changes}, event.time)]
 
 
 def _of_own(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
     """Return the create, rename or destroy event for a standalone container's record."""
     container = Container(task=None, service=service)
-    former = (before or {}).get("name", service.spec.name)
-    if event.action == "update" and former != service.spec.name:
-        return [container_message(container, "rename", event.time, {"oldName": f"/{former}"})]
+    previous = (before or {}).get("name", service.spec.name)
+    if event.action == "update" and previous != service.spec.name:
+        return [container_message(container, "rename", event.time, {"oldName": f"/{previous}"})]
     actions = {"create": "create", "remove": "destroy"}
     action = actions.get(event.action)
     return [container_message(container, action, event.time)] if action else []
@@ -140,24 +140,24 @@ def _of_container(
 ) -> list[Message]:
     if before is None and event.action == "update":
         return []
-    now, former = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
-    stages = _STAGES[_STAGES.index(former["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
-    signalled = bool(former.get("signalled"))
+    now, previous = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
+    stages = _STAGES[_STAGES.index(previous["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
+    signalled = bool(previous.get("signalled"))
     actions = [word for stage in stages for word in _steps(container, stage, signalled=signalled)]
     if now["signalled"] and not signalled:
         actions.append("kill")
-    if former["stage"] == now["stage"] == "start" and former["began"] != now["began"]:
+    if previous["stage"] == now["stage"] == "start" and previous["began"] != now["began"]:
         actions += ["kill", "die", "stop", "start", "restart"]
-    if now["health"] not in ("", "starting", former["health"]):
+    if now["health"] not in ("", "starting", previous["health"]):
         actions.append(f"health_status: {now['health']}")
-    if now["paused"] != former["paused"] and now["stage"] == "start":
+    if now["paused"] != previous["paused"] and now["stage"] == "start":
         actions.append("pause" if now["paused"] else "unpause")
-    told = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
+    events = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
     if event.action == "remove" and now["stage"] == "start":
-        told += _taken_away(container, networks, event.time, signalled=signalled or "kill" in actions)
+        events += _taken_away(container, networks, event.time, signalled=signalled or "kill" in actions)
     if event.action == "remove" and now["stage"] and container.service is None:
-        told.append(container_message(container, "destroy", event.time))
-    return told
+        events.append(container_message(container, "destroy", event.time))
+    return events
 
 
 def _taken_away(
@@ -216,11 +216,11 @@ def membership(network: Network, container: Container) -> Mapping[str, str]:
 
 
 def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, str]:
-    told = {"container": container.id, "driver": "local"}
+    attributes = {"container": container.id, "driver": "local"}
     if action == "unmount":
-        return told
+        return attributes
     return {
-        **told,
+        **attributes,
         "destination": mount.target,
         "propagation": "",
         "read/write": str(not mount.read_only).lower(),
@@ -254,8 +254,15 @@ def container_message(
     exit_code = status.exit_code if status.exit_code is not None else status.previous_exit_code
     code = {"exitCode": str(exit_code), "execDuration": str(ran)} if action == "die" else {}
     signal = {"signal": f"{_stop_signal(container):d}"} if action == "kill" else {}
-    told = {**labels(container), "image": image, "name": container.name, **code, **signal, **(more or {})}
-    whole = message("container", action, container.id, told, time, "local")
+    attributes = {
+        **labels(container),
+        "image": image,
+        "name": container.name,
+        **code,
+        **signal,
+        **(more or {}),
+    }
+    whole = message("container", action, container.id, attributes, time, "local")
     return {"status": action, "id": container.id, "from": image, **whole}
 
 

@@ -23,7 +23,7 @@ _CODE = re.compile(r"returned a non-zero code: (\d+)")
 """Matches the exit code of a failed build step."""
 
 
-async def told(
+async def stream_progress(
     call: Call,
     work: Callable[[Say], Awaitable[Any]],
     line: Callable[[str], Line | None],
@@ -44,10 +44,10 @@ async def lines(
 ) -> AsyncGenerator[Line]:
     """Run `work`, yielding `line(text)` for each progress message (unless it is None), then the `last` lines for its
     result."""
-    said: asyncio.Queue[str | None] = asyncio.Queue()
-    async with run_concurrently(work(said.put_nowait)) as (working,):
-        working.add_done_callback(lambda _: said.put_nowait(None))
-        while (text := await said.get()) is not None:
+    pending: asyncio.Queue[str | None] = asyncio.Queue()
+    async with run_concurrently(work(pending.put_nowait)) as (working,):
+        working.add_done_callback(lambda _: pending.put_nowait(None))
+        while (text := await pending.get()) is not None:
             if (entry := line(text)) is not None:
                 yield entry
         for entry in last(await working):

@@ -59,9 +59,9 @@ class Call:
         """Return a control API client that acts as the calling user, so that the managers enforce that user's
         permissions."""
         if CLIENT not in self.request:
-            person = caller(self.request)
+            sender = caller(self.request)
             own = self.backend.client
-            self.request[CLIENT] = _speaking_for(own, person) if person is not None else own
+            self.request[CLIENT] = _speaking_for(own, sender) if sender is not None else own
         return self.request[CLIENT]
 
     async def need_administrator(self, what: str) -> None:
@@ -180,10 +180,10 @@ class Call:
 
 
 @lru_cache(maxsize=64)
-def _speaking_for(own: Client, person: Peer) -> Client:
+def _speaking_for(own: Client, sender: Peer) -> Client:
     """Return a control API client that acts as this user. It is the same object for all of the user's requests, so that
     caches keyed by client stay valid."""
-    return own.speaking_for(person)
+    return own.speaking_for(sender)
 
 
 def caller(request: web.Request) -> Peer | None:

@@ -32,13 +32,13 @@ class Taken(web.StreamResponse):
 class _Raw(asyncio.StreamReaderProtocol):
     """The protocol of a hijacked connection. It notifies the HTTP server when the connection closes."""
 
-    def __init__(self, reader: asyncio.StreamReader, former: asyncio.BaseProtocol) -> None:
+    def __init__(self, reader: asyncio.StreamReader, http_protocol: asyncio.BaseProtocol) -> None:
         super().__init__(reader)
-        self._former = former
+        self._http_protocol = http_protocol
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        self._former.connection_lost(exc)
+        self._http_protocol.connection_lost(exc)
 
 
 def take_over(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

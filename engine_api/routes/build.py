@@ -12,7 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from engine_api.events.local_events import to_image
-from engine_api.http.progress import Line, body, told
+from engine_api.http.progress import Line, body, stream_progress
 from engine_api.http.request import Call, Route, answer, done
 from engine_api.routes.build_network import joined
 from engine_api.routes.registry import tagged
@@ -27,7 +27,7 @@ from pyswarm.remote import node_client
 _STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 _LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
 _FAILED = re.compile(r'building at STEP "RUN (.*)": exit status (\d+)', re.DOTALL)
-_WORDS = (
+_DOCKER_ERRORS = (
     (
         r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
         r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
@@ -76,7 +76,7 @@ async def build(call: Call) -> web.StreamResponse:
     def line(text: str) -> Line | None:
         return None if call.flag("q") else printed(text)
 
-    return await told(
+    return await stream_progress(
         call,
         built,
         line,
@@ -101,7 +101,9 @@ def failed(text: str) -> str:
     """Reword a build error as Docker reports it."""
     found = _FAILED.search(text)
     if found is None:
-        reworded = (match.expand(theirs) for ours, theirs in _WORDS if (match := re.search(ours, text)))
+        reworded = (
+            match.expand(theirs) for ours, theirs in _DOCKER_ERRORS if (match := re.search(ours, text))
+        )
         return next(reworded, text)
     command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
     return f"The command '{command}' returned a non-zero code: {found[2]}"

@@ -14,7 +14,7 @@ from engine_api.containers.logs_stats import image_of, no_image, refreshed
 from engine_api.containers.view import Container, containers
 from engine_api.events.local_events import to_image
 from engine_api.http import versions
-from engine_api.http.progress import Line, body, sent, told
+from engine_api.http.progress import Line, body, sent, stream_progress
 from engine_api.http.request import Call, Route, answer, done
 from engine_api.routes.registry import tagged, tags_here
 from engine_api.structs import platforms
@@ -97,7 +97,7 @@ async def inspect(call: Call) -> web.Response:
     name = await _name(call)
     found = await _inspected(call, name)
     return answer(
-        with_virtual_size(call, structs.image(found, former=versions.asked(call.request.path) < (1, 45)))
+        with_virtual_size(call, structs.image(found, legacy=versions.asked(call.request.path) < (1, 45)))
     )
 
 
@@ -228,7 +228,7 @@ async def load(call: Call) -> web.StreamResponse:
         names.extend(result["loaded"])
         return [{"stream": f"Loaded image{' ID' * name.startswith('sha256:')}: {name}\n"} for name in names]
 
-    response = await told(
+    response = await stream_progress(
         call,
         lambda say: node_client.ask(call.client, asked, data=body(call), say=say),
         lambda text: None,

@@ -12,7 +12,7 @@ from aiohttp import web
 
 from engine_api import structs
 from engine_api.events.local_events import to_image
-from engine_api.http.progress import Line, body, lines, stream, told
+from engine_api.http.progress import Line, body, lines, stream, stream_progress
 from engine_api.http.request import Call, Route, answer, refusal
 from engine_api.structs import platforms
 from pyswarm.api.node_commands import (
@@ -56,7 +56,7 @@ def _is_tagged(name: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Words:
+class LayerStatuses:
     """Docker's status texts for a layer transfer, in order."""
 
     waiting: str
@@ -65,14 +65,14 @@ class Words:
     done: str
 
 
-PULL = Words("Pulling fs layer", "Downloading", "Already exists", "Pull complete")
-PUSH = Words("Preparing", "Pushing", "Layer already exists", "Pushed")
+PULL = LayerStatuses("Pulling fs layer", "Downloading", "Already exists", "Pull complete")
+PUSH = LayerStatuses("Preparing", "Pushing", "Layer already exists", "Pushed")
 
 
 class Layers:
     """Tracks the transfer of one image's layers."""
 
-    def __init__(self, words: Words) -> None:
+    def __init__(self, words: LayerStatuses) -> None:
         self._words = words
         self._open: dict[str, None] = {}
         """The layers that have been announced but are not complete."""
@@ -151,7 +151,7 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
         to_image(call, "import", result["id"])
         return [{"status": f"sha256:{result['id']}"}]
 
-    return await told(
+    return await stream_progress(
         call,
         lambda say: node_client.ask(call.client, asked, data=data, say=say),
         lambda text: None,

@@ -26,7 +26,9 @@ async def ls(call: Call) -> web.Response:
     """List services, omitting those that represent standalone containers."""
     (listed, counts), usual = await both(_listed(call), _usual(call))
     return answer_of(
-        _TOLD.of(each.id, each, usual, counts.get(each.id)) for each in listed if not each.spec.standalone
+        _ENTRY_CACHE.of(each.id, each, usual, counts.get(each.id))
+        for each in listed
+        if not each.spec.standalone
     )
 
 
@@ -43,7 +45,7 @@ def _entry(
     return structs.service(_seen(service, usual), counts=counts)
 
 
-_TOLD = Entries(_entry)
+_ENTRY_CACHE = Entries(_entry)
 
 
 async def _found(call: Call) -> Service:

@@ -71,14 +71,14 @@ def _glob(text: str, pattern: str) -> bool:
     return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted))
 
 
-_FORMER = ("Container", "ContainerConfig")
+_LEGACY_FIELDS = ("Container", "ContainerConfig")
 """The image fields that identify the container from which it was committed. Only API versions before 1.45 have them."""
 
 
-def image(found: Image, *, former: bool = False) -> dict[str, Any]:
-    """Return the output of `docker image inspect`. `former` includes the fields of API versions before 1.45."""
-    if not former:
-        found = {name: value for name, value in found.items() if name not in _FORMER}
+def image(found: Image, *, legacy: bool = False) -> dict[str, Any]:
+    """Return the output of `docker image inspect`. `legacy` includes the fields of API versions before 1.45."""
+    if not legacy:
+        found = {name: value for name, value in found.items() if name not in _LEGACY_FIELDS}
     return {
         "Parent": "",
         "Comment": "",

@@ -187,7 +187,7 @@ def _read_endpoint(value: object, base: EndpointSpec, where: str) -> EndpointSpe
     )
 
 
-_BESIDE = {"Networks": "beside"}
+_TOP_LEVEL_NETWORKS = {"Networks": "beside"}
 """The key in `ServiceSpec.asked` that records that the client put the networks next to the task template instead of
 inside it, as old clients do. They expect to read them back in the same place."""
 
@@ -201,8 +201,8 @@ def _asked(spec: ServiceSpec) -> Json:
 def _image(spec: ServiceSpec) -> str:
     """Return the image name to show. An image given without a tag is shown that way, because clients compare it,
     although it is stored with tag and digest."""
-    image, said = spec.task.container.image, _asked(spec).get("Image", "")
-    return said if said and image.partition("@")[0] in (said, tagged(said)) else image
+    image, requested = spec.task.container.image, _asked(spec).get("Image", "")
+    return requested if requested and image.partition("@")[0] in (requested, tagged(requested)) else image
 
 
 def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
@@ -278,7 +278,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
     if beside:
         task = attached(task, read_attachments(spec["Networks"], old.task.networks, "Networks"))
     task, asked = _read_image(task, old)
-    asked = {**asked, **(_BESIDE if beside else {})}
+    asked = {**asked, **(_TOP_LEVEL_NETWORKS if beside else {})}
     mode = _read_mode(spec.get("Mode"), "Mode")
     policy = as_object(
         as_object(spec.get("TaskTemplate"), "TaskTemplate").get("RestartPolicy"), "RestartPolicy"

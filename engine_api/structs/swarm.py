@@ -232,9 +232,9 @@ def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
 def _read_external_ca(value: object, where: str) -> ExternalCA:
     body = as_object(value, where)
     refuse(body, where, {"Options": "cfssl takes no options"})
-    said = read(ExternalCA, body, _EXTERNAL_CA, where)
-    said["protocol"] = said["protocol"] or "cfssl"
-    return ExternalCA(**said)
+    arguments = read(ExternalCA, body, _EXTERNAL_CA, where)
+    arguments["protocol"] = arguments["protocol"] or "cfssl"
+    return ExternalCA(**arguments)
 
 
 @dataclass(frozen=True, slots=True)

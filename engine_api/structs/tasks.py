@@ -159,8 +159,8 @@ def _read_requirements(value: object, base: ResourceRequirements, where: str) ->
     )
 
 
-def _restart(policy: RestartPolicy, defaults: bool, said: bool) -> Struct | None:
-    if not (defaults or said) and policy == RestartPolicy():
+def _restart(policy: RestartPolicy, defaults: bool, explicit: bool) -> Struct | None:
+    if not (defaults or explicit) and policy == RestartPolicy():
         return None
     whole = replace(policy, delay=5.0) if defaults and policy.delay is None else policy
     shown = {name: value for name, value in written(whole, _RESTART).items() if value is not None}

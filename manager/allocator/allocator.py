@@ -24,8 +24,8 @@ from manager.allocator.ports import (
     FIRST_AUTOMATIC_PORT,
     LAST_AUTOMATIC_PORT,
     answers,
-    apart,
     needs_ingress,
+    on_different_addresses,
     publishes,
     still_wanted,
 )
@@ -150,7 +150,7 @@ class Allocator:
     def _keys_of_service(self, change: Changed, view: View) -> list[Key]:
         before, after = change.of(Service)
         keys: list[Key] = []
-        if after is not None and not _same_wishes(before, after):
+        if after is not None and not _same_requests(before, after):
             keys.append(("service", after.id))
         if after is None:
             self._blocked.pop(change.obj.id, None)
@@ -370,7 +370,7 @@ class Allocator:
             raise _NotYet(
                 f"{what} is already published by service {other.spec.name if other is not None else holder}"
             )
-        if not all(apart(rival, port) for rival in rivals):
+        if not all(on_different_addresses(rival, port) for rival in rivals):
             raise _NotYet(
                 f"service {service.spec.name} publishes {what} twice: remove one of the two entries"
             )
@@ -539,7 +539,7 @@ def _no_networks(spec: TaskSpec) -> bool:
     return spec.container.network_mode in ("host", "none")
 
 
-def _same_wishes(before: Service | None, after: Service) -> bool:
+def _same_requests(before: Service | None, after: Service) -> bool:
     """Return whether all service fields that the allocator reads are unchanged."""
     return (
         before is not None

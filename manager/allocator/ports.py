@@ -31,10 +31,10 @@ def clash(one: PortConfig, other: PortConfig) -> bool:
     one service."""
     same = (one.published_port, one.protocol) == (other.published_port, other.protocol)
     ingress = "ingress" in (one.publish_mode, other.publish_mode)
-    return same and bool(one.published_port) and ingress and not apart(one, other)
+    return same and bool(one.published_port) and ingress and not on_different_addresses(one, other)
 
 
-def apart(one: PortConfig, other: PortConfig) -> bool:
+def on_different_addresses(one: PortConfig, other: PortConfig) -> bool:
     """Return whether the ports are bound to different host addresses."""
     return bool(one.host_ip and other.host_ip) and one.host_ip != other.host_ip
 

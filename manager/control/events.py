@@ -78,7 +78,7 @@ class Events:
     async def stream(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
         filters = tuple(f for f in request.filters if f.key != "type")
         wanted = {f.value for f in request.filters if f.key == "type"}
-        people = "user" in wanted or not (wanted or filters)
+        include_users = "user" in wanted or not (wanted or filters)
         kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
         past: list[Commit] = []
@@ -99,7 +99,7 @@ class Events:
                 reported: list[EventMessage] = []
                 for entry in entries:
                     reported += matching(entry, kinds, filters, view, access, request.brief)
-                    reported += user_events(entry) if people and access.everything else ()
+                    reported += user_events(entry) if include_users and access.everything else ()
                 return reported
 
             return select

@@ -54,13 +54,13 @@ class Images:
         if resolve == "never":
             return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
         specs = [with_login(spec, services.get(spec.name)) for spec in specs]
-        former = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
-        wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, former[spec.name])}
+        pinned_before = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
+        wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, pinned_before[spec.name])}
         explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
         answers = await self._resolve_all(sorted(wanted | explicit))
         found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
         failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
-        stays = former if keep or resolve == "changed" else {}
+        stays = pinned_before if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not stays.get(spec.name)], failures)
         warnings = [
             f"image {image} could not be resolved to a digest: services that already use it keep their "
@@ -208,9 +208,9 @@ def _key(spec: ServiceSpec) -> Key:
     return spec.task.container.image, spec.task.registry_auth
 
 
-def _must_pin(spec: ServiceSpec, resolve: str, former: str) -> bool:
+def _must_pin(spec: ServiceSpec, resolve: str, pinned_before: str) -> bool:
     image = spec.task.container.image
-    return bool(image) and "@" not in image and (resolve != "changed" or not former)
+    return bool(image) and "@" not in image and (resolve != "changed" or not pinned_before)
 
 
 def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:

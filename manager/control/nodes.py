@@ -57,13 +57,13 @@ def check_quorum_without(view: View, leaving: Node) -> None:
         return  # it is not a Raft member (yet)
     if not staying:
         raise Conflict(f"node {name} is the last manager of the cluster: promote another node first")
-    well = [
+    reachable = [
         n for n in staying if n.manager_status is not None and n.manager_status.reachability == "reachable"
     ]
-    if 2 * len(well) <= len(staying):
-        lost = ", ".join(sorted(query.display_name(n) for n in staying if n not in well))
+    if 2 * len(reachable) <= len(staying):
+        lost = ", ".join(sorted(query.display_name(n) for n in staying if n not in reachable))
         raise Conflict(
             f"without node {name} the managers would have no quorum: of the {len(staying)} remaining, only "
-            f"{len(well)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "
+            f"{len(reachable)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "
             "them first"
         )

@@ -31,7 +31,7 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
     resumes = paused(service)
     for slot in failed[: room(service, tasks, tx.now, besides={slot.key for slot in failed})]:
         for waiting in filter(context.clean, slot.live):
-            context.say(slot, waiting, TaskState.SHUTDOWN)
+            context.set_desired_state(slot, waiting, TaskState.SHUTDOWN)
         create(context, slot, "replacing" if slot.runs else "filling" if resumes else "")
         release(context, slot)
     for task in context.puts.values():

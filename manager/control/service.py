@@ -110,7 +110,7 @@ COMMAND_DEPTH = 32
 KiB."""
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name to be freed by an object that is being removed."""
-FIGURES_PERIOD = 5.0
+USAGE_PERIOD = 5.0
 """Seconds between resource usage updates, the same interval at which agents report."""
 
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
@@ -172,10 +172,18 @@ class Control:
         domains = DomainService(controller, clock, dispatcher.proxies, builder.seal)
         self.domains, self.domain_ca = domains.domains, domains.domain_ca
         self.renew_certificate = domains.renew_certificate
-        people = UserService(controller, clock, builder.seal, builder.unseal)
-        self.users, self.save_user, self.remove_user = people.users, people.save_user, people.remove_user
-        self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out
-        self.renew_session = people.renew_session
+        user_service = UserService(controller, clock, builder.seal, builder.unseal)
+        self.users, self.save_user, self.remove_user = (
+            user_service.users,
+            user_service.save_user,
+            user_service.remove_user,
+        )
+        self.set_password, self.sign_in, self.sign_out = (
+            user_service.set_password,
+            user_service.sign_in,
+            user_service.sign_out,
+        )
+        self.renew_session = user_service.renew_session
         self.events = Events(controller, clock).stream
         self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs)
         workspace = Workspace(
@@ -632,7 +640,7 @@ class Control:
         while True:
             yield await self._controller.read(partial(self._used, request.services, past, peer))
             past = False
-            await asyncio.sleep(FIGURES_PERIOD)
+            await asyncio.sleep(USAGE_PERIOD)
 
     def _used(self, services: Sequence[str], past: bool, peer: Peer, view: View) -> FiguresResponse:
         """Return the current resource usage of the services that the caller may see."""

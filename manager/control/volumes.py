@@ -155,10 +155,10 @@ _NO_BACKUP = (
 def forget_copies(tx: Transaction, volume: Volume) -> None:
     """Remove a deleted volume from the nodes' records, so that a new volume with the same name starts fresh."""
     for node in list(tx.view.nodes()):
-        said = node.description
-        if volume.spec.name in said.volumes:
-            kept = tuple(name for name in said.volumes if name != volume.spec.name)
-            tx.put(replace(node, description=replace(said, volumes=kept)))
+        description = node.description
+        if volume.spec.name in description.volumes:
+            kept = tuple(name for name in description.volumes if name != volume.spec.name)
+            tx.put(replace(node, description=replace(description, volumes=kept)))
 
 
 def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:

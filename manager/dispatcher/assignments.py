@@ -333,7 +333,7 @@ class Tracker:
         tables = self._tables_of(view)
         self._note_moved_nodes(view, tables)
         renewed = self._update_tables(view, tables)
-        had_ports, former = bool(tables.ingress), tables.ingress.number
+        had_ports, previous = bool(tables.ingress), tables.ingress.number
         self._update_ingress(view, tables)
         had_domains, proxy = bool(tables.proxy), tables.proxy.renew(view)
         self._all_nodes = self._all_nodes or had_domains != bool(tables.proxy)
@@ -344,7 +344,7 @@ class Tracker:
             nodes.update(dict.fromkeys(self._sent))
         deltas = self._whole(view, nodes)
         others = dict.fromkeys(id for network in renewed for id in self._followers.get(network, ()))
-        if tables.ingress.number != former:
+        if tables.ingress.number != previous:
             others.update((id, None) for id, known in self._sent.items() if known.ingress is not None)
         for node_id in sorted(id for id in others if id not in nodes):
             deltas[node_id] = self._tables_only(node_id, renewed, tables)

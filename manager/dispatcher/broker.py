@@ -129,11 +129,11 @@ class LogBroker:
         """Yield the logs, exec and command requests for one node's agent. A new listener replaces the previous one and
         inherits its backlog."""
         queue: asyncio.Queue[Demand | None] = asyncio.Queue()
-        former = self._listeners.get(node_id)
-        if former is not None:
-            while not former.empty():
-                queue.put_nowait(former.get_nowait())
-            former.put_nowait(None)
+        previous = self._listeners.get(node_id)
+        if previous is not None:
+            while not previous.empty():
+                queue.put_nowait(previous.get_nowait())
+            previous.put_nowait(None)
         self._listeners[node_id] = queue
         self._arrival.set()
         self._arrival = asyncio.Event()

@@ -28,7 +28,7 @@ RELAYS = 32
 """The most concurrent transfers that this manager arranges. Further transfers wait."""
 PER_SOURCE = 2
 """The most concurrent transfers of one image from one node."""
-PATIENCE = 60.0
+BUSY_SOURCE_WAIT = 60.0
 """Seconds to wait for any transfer of an image to finish. After that, a source node is used even though it is busy."""
 DEPTH = 4
 """The number of 256 KiB pieces buffered per transfer."""
@@ -52,7 +52,7 @@ class _Spread:
         while True:
             nodes = [id for id in (*likely, *self.received) if id not in tried and not self.fetching[id]]
             free = [id for id in nodes if self.sending[id] < PER_SOURCE]
-            if free or not nodes or not await within(PATIENCE, self.ended.wait()):
+            if free or not nodes or not await within(BUSY_SOURCE_WAIT, self.ended.wait()):
                 return next(iter(free or nodes), "")
 
 
@@ -139,7 +139,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     if not needing:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
     users: set[str] = set()
-    former: set[str] = set()
+    ran_before: set[str] = set()
     for service_id in dict.fromkeys(task.service_id for task in needing if task.service_id):
         for task in view.tasks_of_service(service_id):
             if reference not in images_of(task):
@@ -147,7 +147,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
             if TaskState.READY <= task.status.state <= TaskState.RUNNING:
                 users.add(task.node_id)
             elif task.status.image_id or task.status.started_at:
-                former.add(task.node_id)
+                ran_before.add(task.node_id)
     managers = sorted(
         (node for node in view.nodes() if node.manager_status is not None),
         key=lambda node: (node.manager_status is None or not node.manager_status.leader, node.id),
@@ -155,7 +155,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     order = [
         *(node.id for node in managers[:1]),
         *sorted(users),
-        *sorted(former),
+        *sorted(ran_before),
         *(node.id for node in managers[1:]),
     ]
     able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]

@@ -24,7 +24,7 @@ Answering = Callable[[Collection[str]], Awaitable[Collection[str]]]
 """Takes IP addresses, and returns those whose machines answer."""
 
 
-class SilentMachines:
+class MachineProber:
     """Probes the machines of nodes that are marked down, until the machines stop responding too."""
 
     def __init__(self, controller: Controller, answering: Answering) -> None:
@@ -40,7 +40,7 @@ class SilentMachines:
         self._follow(await self._controller.read(lambda view: list(view.nodes())))
         while True:
             await self._some.wait()
-            await self._look()
+            await self._probe()
             await asyncio.sleep(PERIOD)
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
@@ -54,7 +54,7 @@ class SilentMachines:
         if self._silences:
             self._some.set()
 
-    async def _look(self) -> None:
+    async def _probe(self) -> None:
         addresses = await self._controller.read(self._addresses)
         there = await self._answering({address for address in addresses.values() if address})
         for id, address in addresses.items():

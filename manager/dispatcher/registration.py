@@ -21,7 +21,7 @@ MAX_NAME = 255
 MAX_IMAGE_VOLUMES = 32
 MAX_AMOUNT = 2**62
 """The largest amount of a resource that a node may report."""
-MAX_WORDS = 8192
+MAX_MESSAGE_LENGTH = 8192
 """The length, in characters, to which a task's message and error are cut."""
 
 _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
@@ -30,7 +30,7 @@ _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 def check(request: SessionRequest) -> None:
     """Raise Invalid with every problem in a registration. An invalid address would break other nodes' networks, and
     control characters would reach users' terminals."""
-    said = request.description
+    description = request.description
     problems = [
         *(_address("addr", request.addr)),
         *(_address("data_path_addr", request.data_path_addr)),
@@ -38,24 +38,32 @@ def check(request: SessionRequest) -> None:
         *(_host_port("api_addr", request.api_addr)),
     ]
     for name, text in (
-        ("hostname", said.hostname),
-        ("engine_version", said.engine_version),
-        ("kernel", said.kernel),
-        ("os_name", said.os_name),
-        ("cgroup", said.cgroup),
-        ("certificate_issuer", said.certificate_issuer),
-        ("platform.architecture", said.platform.architecture),
-        ("platform.os", said.platform.os),
+        ("hostname", description.hostname),
+        ("engine_version", description.engine_version),
+        ("kernel", description.kernel),
+        ("os_name", description.os_name),
+        ("cgroup", description.cgroup),
+        ("certificate_issuer", description.certificate_issuer),
+        ("platform.architecture", description.platform.architecture),
+        ("platform.os", description.platform.os),
     ):
         if len(text) > MAX_NAME or not text.isprintable():
             problems.append(f"description.{name}: must be printable text of at most {MAX_NAME} characters")
-    if any(not text.isprintable() for each in said.findings for text in (each.check, each.text, each.remedy)):
+    if any(
+        not text.isprintable()
+        for each in description.findings
+        for text in (each.check, each.text, each.remedy)
+    ):
         problems.append("description.findings: must be printable text")
-    if said.wireguard_key and not _WIREGUARD_KEY.fullmatch(said.wireguard_key):
+    if description.wireguard_key and not _WIREGUARD_KEY.fullmatch(description.wireguard_key):
         problems.append("description.wireguard_key: not a key of 32 bytes in base64")
-    if not all(map(_is_subnet, said.subnets)):
+    if not all(map(_is_subnet, description.subnets)):
         problems.append("description.subnets: not a subnet like 10.10.0.0/24")
-    amounts = (said.resources.nano_cpus, said.resources.memory, *(g.value for g in said.resources.generic))
+    amounts = (
+        description.resources.nano_cpus,
+        description.resources.memory,
+        *(g.value for g in description.resources.generic),
+    )
     if any(not 0 <= amount <= MAX_AMOUNT for amount in amounts):
         problems.append(
             "description.resources: a CPU, memory or generic resource amount is negative or too large"
@@ -96,14 +104,14 @@ def _storable(reason: Reason) -> bool:
     return (
         flat
         and all(math.isfinite(each.since) for each in reason.walk())
-        and len(to_bytes(reason)) <= 3 * MAX_WORDS
+        and len(to_bytes(reason)) <= 3 * MAX_MESSAGE_LENGTH
     )
 
 
 def _believed_preflight(result: PreflightResult) -> PreflightResult:
     error = result.error
     if error is not None and (error.causes or not _storable(error)):
-        error = reasons.reason(Code.ERROR, detail=error.text[:MAX_WORDS])
+        error = reasons.reason(Code.ERROR, detail=error.text[:MAX_MESSAGE_LENGTH])
     return PreflightResult(task_id=result.task_id[:MAX_NAME], error=error)
 
 
@@ -124,12 +132,12 @@ def believed(status: TaskStatus) -> TaskStatus:
         ports = (port for port in status.image_ports if 0 < port < 65536)
         status = replace(status, image_ports=tuple(ports)[:MAX_IMAGE_VOLUMES])
     words = (status.message, status.err, status.container_id, status.unknown)
-    if max(map(len, words)) <= MAX_WORDS:
+    if max(map(len, words)) <= MAX_MESSAGE_LENGTH:
         return status
     return replace(
         status,
-        message=status.message[:MAX_WORDS],
-        err=status.err[:MAX_WORDS],
-        container_id=status.container_id[:MAX_WORDS],
+        message=status.message[:MAX_MESSAGE_LENGTH],
+        err=status.err[:MAX_MESSAGE_LENGTH],
+        container_id=status.container_id[:MAX_MESSAGE_LENGTH],
         unknown=b"",
     )

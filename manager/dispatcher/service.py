@@ -62,10 +62,10 @@ from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
 
-SHORTEST_LOOK, LONGEST_LOOK = 0.05, 1.0
+SHORTEST_CHECK, LONGEST_CHECK = 0.05, 1.0
 """The bounds, in seconds, on the time between two heartbeat checks. Within them, a check runs when the next heartbeat
 could be overdue. A single-node cluster is checked only as often as its node sends heartbeats."""
-OVERSLEPT = 0.1
+STALL_THRESHOLD = 0.1
 """Seconds by which a heartbeat check may run late before the manager assumes that its own process was stalled."""
 NEW_LEADER_GRACE = 2.0
 """After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
@@ -149,7 +149,7 @@ class Dispatcher:
         self._sessions: dict[str, Session] = {}
         self._streams: dict[str, asyncio.Queue[Assignments | None]] = {}
         """Each node's current assignment stream, which is the one that it opened last."""
-        self._unheard: dict[str, float] = {}
+        self._unregistered: dict[str, float] = {}
         """The monotonic deadlines of nodes that are READY but have no session with this leader."""
         self._takeover_ends = 0.0
         """The monotonic time until which a new leader waits for a node to register, provided that its machine answers
@@ -198,7 +198,7 @@ class Dispatcher:
 
     def _drop(self, node_id: str) -> None:
         """End the node's session and stop expecting its heartbeats."""
-        self._unheard.pop(node_id, None)
+        self._unregistered.pop(node_id, None)
         self.proxies.pop(node_id, None)
         if session := self._sessions.pop(node_id, None):
             session.end()
@@ -264,22 +264,22 @@ class Dispatcher:
         """Mark nodes DOWN that miss their heartbeats. Runs for as long as this manager is the leader."""
         await self._controller.read(self._expect_all)
         while True:
-            looked = self._clock.monotonic()
-            pause = self._until_overdue(looked)
+            checked_at = self._clock.monotonic()
+            pause = self._until_overdue(checked_at)
             await asyncio.sleep(pause)
             now = self._clock.monotonic()
-            late = now - looked - pause
+            late = now - checked_at - pause
             # Add one period: heartbeats sent during the stall are still unread, and this check came when they were due.
-            self._forgive(late + self._spec().heartbeat_period if late > OVERSLEPT else 0.0)
-            silent = self._silent(now)
-            await self._declare(silent, await self._still_reachable(silent))
+            self._extend_deadlines(late + self._spec().heartbeat_period if late > STALL_THRESHOLD else 0.0)
+            overdue = self._overdue_nodes(now)
+            await self._declare(overdue, await self._still_reachable(overdue))
 
     def _until_overdue(self, now: float) -> float:
         period, grace = self._rhythm()
         deadlines = [_deadline(s, period, grace) for s in self._sessions.values()]
-        longest = in_step(LONE_PERIOD) if self._alone() else LONGEST_LOOK
-        first = min([*deadlines, *self._unheard.values()], default=now + longest)
-        return min(max(first - now, SHORTEST_LOOK), longest)
+        longest = in_step(LONE_PERIOD) if self._alone() else LONGEST_CHECK
+        first = min([*deadlines, *self._unregistered.values()], default=now + longest)
+        return min(max(first - now, SHORTEST_CHECK), longest)
 
     def _rhythm(self) -> tuple[float, float]:
         """Return the heartbeat period in seconds, and the number of periods that a node may miss."""
@@ -287,34 +287,34 @@ class Dispatcher:
 
     def _expect_all(self, view: View) -> None:
         spec = self._spec()
-        silent = [node for node in view.nodes() if node.id not in self._sessions]
-        expected = [node for node in silent if node.status.state != NodeState.DOWN]
+        overdue = [node for node in view.nodes() if node.id not in self._sessions]
+        expected = [node for node in overdue if node.status.state != NodeState.DOWN]
         period = max(spec.heartbeat_period, len(expected) / BEATS)
         deadline = self._clock.monotonic() + NEW_LEADER_GRACE * period * spec.heartbeat_grace
-        self._unheard.update((node.id, deadline) for node in expected)
+        self._unregistered.update((node.id, deadline) for node in expected)
         self._takeover_ends = deadline + RESTART_GRACE
 
-    def _forgive(self, lost: float) -> None:
+    def _extend_deadlines(self, lost: float) -> None:
         """Extend all heartbeat deadlines by the `lost` seconds for which this manager's process was stalled."""
         if lost > 0:
             for session in self._sessions.values():
                 session.last_beat += lost
-            self._unheard = {node: deadline + lost for node, deadline in self._unheard.items()}
+            self._unregistered = {node: deadline + lost for node, deadline in self._unregistered.items()}
 
-    def _silent(self, now: float) -> list[str]:
+    def _overdue_nodes(self, now: float) -> list[str]:
         period, grace = self._rhythm()
-        silent = [s.node_id for s in self._sessions.values() if now > _deadline(s, period, grace)]
-        return silent + [node for node, deadline in self._unheard.items() if now > deadline]
+        overdue = [s.node_id for s in self._sessions.values() if now > _deadline(s, period, grace)]
+        return overdue + [node for node, deadline in self._unregistered.items() if now > deadline]
 
     def _overdue(self, session: Session, now: float) -> bool:
         return now > _deadline(session, *self._rhythm())
 
-    async def _still_reachable(self, silent: Sequence[str]) -> Collection[str]:
+    async def _still_reachable(self, overdue: Sequence[str]) -> Collection[str]:
         """Probe the machines of nodes that have missed their heartbeats. Returns the nodes whose machines still
         respond, and extends their deadlines."""
-        if self._answering is None or not silent:
+        if self._answering is None or not overdue:
             return ()
-        addresses = {node_id: self._address(node_id) for node_id in silent}
+        addresses = {node_id: self._address(node_id) for node_id in overdue}
         there = await self._answering({address for address in addresses.values() if address})
         found = [node_id for node_id, address in addresses.items() if address in there]
         for node_id in found:
@@ -345,7 +345,7 @@ class Dispatcher:
                 continue  # it reconnected while another node was being marked down
             self._drop(node_id)
             if node_id in answering and self._agent_expected(node_id, registered=session is not None):
-                self._unheard[node_id] = self._clock.monotonic() + self._spec().heartbeat_period
+                self._unregistered[node_id] = self._clock.monotonic() + self._spec().heartbeat_period
                 continue
             log.warning("node %s is down: no heartbeat", node_id)
             try:
@@ -354,7 +354,7 @@ class Dispatcher:
                 )
             except Unavailable as error:
                 if node_id not in self._sessions:
-                    self._unheard[node_id] = self._clock.monotonic()
+                    self._unregistered[node_id] = self._clock.monotonic()
                 log.warning("could not record that node %s is down: %s", node_id, error)
 
     # ------------------------------------------------------------------------------ assignments
@@ -517,10 +517,10 @@ def _deadline(session: Session, period: float, grace: float) -> float:
 
 def _concerns_agent(before: Node, after: Node) -> bool:
     """Return whether the node's agent must be notified of this change to its record."""
-    former, now = before.manager_status, after.manager_status
+    previous, now = before.manager_status, after.manager_status
     wanted = before.certificate_wanted != after.certificate_wanted
     wanted |= before.certificate_serial != after.certificate_serial
-    return wanted or before.spec != after.spec or (former is None) != (now is None)
+    return wanted or before.spec != after.spec or (previous is None) != (now is None)
 
 
 def _api(obj: object) -> str:

@@ -264,10 +264,10 @@ def node_id_of(csr: str) -> str:
 
 def _addresses(node: Node) -> tuple[str, ...]:
     """Return the addresses that the node reported, without ports."""
-    said = [node.status.addr, node.data_path_addr]
+    reported = [node.status.addr, node.data_path_addr]
     if node.manager_status is not None:
-        said.append(node.manager_status.addr)
-    return tuple(dict.fromkeys(host for text in said if (host := host_of(text))))
+        reported.append(node.manager_status.addr)
+    return tuple(dict.fromkeys(host for text in reported if (host := host_of(text))))
 
 
 def host_of(address: str) -> str:

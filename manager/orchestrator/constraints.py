@@ -95,8 +95,8 @@ class ConstraintEnforcer:
 def _constraints_changed(before: Service, after: Service) -> bool:
     """Return whether different constraints now apply to the service's tasks: the constraints were changed, or the
     update that was rolling them out has changed state."""
-    former, present = before.update_status, after.update_status
-    ended = (former.state if former is not None else "") != (present.state if present is not None else "")
+    previous, current = before.update_status, after.update_status
+    ended = (previous.state if previous is not None else "") != (current.state if current is not None else "")
     return ended or before.spec.task.placement != after.spec.task.placement
 
 

@@ -3,7 +3,7 @@
 The update order `start-first` means that two tasks of a slot may run concurrently. When such a task's node is drained,
 its successor is started first (`rollout="moving"`), and the old task is stopped once the successor runs (see
 `slots.settle`). The old task is stopped anyway if no node can run the successor, if the successor fails, or if it is
-not running within PATIENCE. All other tasks are stopped immediately, as in Swarm."""
+not running within START_TIMEOUT. All other tasks are stopped immediately, as in Swarm."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import update_config
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
-PATIENCE = 60.0
+START_TIMEOUT = 60.0
 """Seconds within which a successor must reach RUNNING."""
-LOOK = 1.0
+CHECK_PERIOD = 1.0
 """Seconds between checks on successors that are starting."""
 
 
@@ -35,9 +35,9 @@ def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Ta
         if _may_stay(slot, task, node, now):
             staying.add(task.id)
             if not _heirs(slot, task, node):
-                _make_heir(plan, view, service, _as_drained(slot, node), now)
+                _create_successor(plan, view, service, _as_drained(slot, node), now)
     if staying:
-        plan.wake_at(key, now + LOOK)
+        plan.wake_at(key, now + CHECK_PERIOD)
     return staying
 
 
@@ -57,18 +57,18 @@ def _heirs(slot: Slot, task: Task, node: Node) -> list[Task]:
 
 
 def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
-    heirs = _heirs(slot, task, node)
-    if heirs:
-        return any(_still_starting(heir, now) for heir in heirs)
+    successors = _heirs(slot, task, node)
+    if successors:
+        return any(_still_starting(successor, now) for successor in successors)
     failed = (t for t in slot.tasks if t.rollout == "moving" and t.status.state in SELF_ENDED)
-    return all(t.meta.created_at + PATIENCE <= now for t in failed)
+    return all(t.meta.created_at + START_TIMEOUT <= now for t in failed)
 
 
-def _still_starting(heir: Task, now: float) -> bool:
+def _still_starting(successor: Task, now: float) -> bool:
     """Return whether a replacement task is still expected to start. A task that has an error and no node could not be
     scheduled, so it is not."""
-    lost = not heir.node_id and heir.status.err
-    return not running(heir) and not lost and now < heir.meta.created_at + PATIENCE
+    lost = not successor.node_id and successor.status.err
+    return not running(successor) and not lost and now < successor.meta.created_at + START_TIMEOUT
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
@@ -83,7 +83,7 @@ def _as_drained(slot: Slot, node: Node) -> Slot:
     return replace(slot, tasks=tasks)
 
 
-def _make_heir(plan: Plan, view: View, service: Service, slot: Slot, now: float) -> None:
+def _create_successor(plan: Plan, view: View, service: Service, slot: Slot, now: float) -> None:
     context = ServiceContext(view, service, now)
     create(context, slot, "moving")
     release(context, slot)

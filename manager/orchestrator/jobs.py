@@ -86,12 +86,12 @@ def old_iterations_to_remove(
     earlier runs. For a cron job, they are the finished runs beyond its history limit, plus active runs if its
     concurrency is `replace`."""
     cron = context.service.spec.cron
-    former = sorted((i for i in iterations if i != current), reverse=True)
+    earlier = sorted((i for i in iterations if i != current), reverse=True)
     if cron is None:
-        return former
+        return earlier
     kept = 0
     remove: list[int] = []
-    for iteration in former:
+    for iteration in earlier:
         if busy(iterations[iteration]):
             if cron.concurrency == "replace":
                 remove.append(iteration)

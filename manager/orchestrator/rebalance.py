@@ -29,7 +29,7 @@ MOVES_PER_SERVICE = 1
 MOVES_PER_CLUSTER = 2
 QUIET = 10.0
 """Seconds since the last change of a node's state before any task is moved."""
-PATIENCE = 300.0
+MOVE_TIMEOUT = 300.0
 """Seconds after which an unfinished move is cancelled."""
 
 
@@ -124,9 +124,9 @@ class _Balance:
 
     def call_off_late_moves(self) -> None:
         """Cancel moves that have taken too long, so that they do not block other moves."""
-        late = [(s, t) for s, t in self.moves if t.meta.created_at + PATIENCE <= self.context.now]
+        late = [(s, t) for s, t in self.moves if t.meta.created_at + MOVE_TIMEOUT <= self.context.now]
         for slot, task in late:
-            self.context.say(slot, task, TaskState.SHUTDOWN)
+            self.context.set_desired_state(slot, task, TaskState.SHUTDOWN)
         self.moves = [move for move in self.moves if move not in late]
 
     def move_one(self) -> bool:

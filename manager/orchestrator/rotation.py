@@ -65,9 +65,11 @@ def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
 def settled(node: Node, root: str, wanted: str) -> bool:
     """Return whether the node reports a certificate from the root and trusts it. A manager's etcd must trust it too, or
     it would refuse the other managers once the old root is dropped."""
-    said = node.description
-    trusted = pki.trusts(said.root_ca, root) and (not said.store_roots or pki.trusts(said.store_roots, root))
-    return said.certificate_issuer == wanted and trusted
+    description = node.description
+    trusted = pki.trusts(description.root_ca, root) and (
+        not description.store_roots or pki.trusts(description.store_roots, root)
+    )
+    return description.certificate_issuer == wanted and trusted
 
 
 def _up(node: Node) -> bool:
@@ -76,5 +78,11 @@ def _up(node: Node) -> bool:
 
 def _rotation_fields(node: Node) -> object:
     """Return the fields of a node that a rotation depends on."""
-    said = node.description
-    return said.certificate_issuer, said.root_ca, said.store_roots, node.certificate_wanted, node.status.state
+    description = node.description
+    return (
+        description.certificate_issuer,
+        description.root_ca,
+        description.store_roots,
+        node.certificate_wanted,
+        node.status.state,
+    )

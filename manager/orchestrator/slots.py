@@ -150,7 +150,7 @@ class ServiceContext:
         slot.tasks.append(task)
         return task
 
-    def say(self, slot: Slot, task: Task, desired: TaskState) -> Task:
+    def set_desired_state(self, slot: Slot, task: Task, desired: TaskState) -> Task:
         """Advance a task's desired state, for example from READY to RUNNING. A state earlier than the current one is
         ignored."""
         if task.desired_state >= desired:
@@ -160,11 +160,11 @@ class ServiceContext:
     def remove(self, slot: Slot) -> None:
         """Mark all of the slot's tasks for removal, including its history."""
         for task in list(slot.tasks):
-            self.say(slot, task, TaskState.REMOVE)
+            self.set_desired_state(slot, task, TaskState.REMOVE)
 
     def shut_down(self, slot: Slot) -> None:
         for task in slot.live:
-            self.say(slot, task, TaskState.SHUTDOWN)
+            self.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
     def write_to(self, plan: Plan) -> None:
         for task in self.puts.values():
@@ -199,7 +199,7 @@ def end(context: ServiceContext, slot: Slot) -> None:
         if wanted(task) and not alive(task.status.state):
             if is_job(context.service) and task.status.state == TaskState.COMPLETE:
                 continue
-            context.say(slot, task, TaskState.SHUTDOWN)
+            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
 def _hand_over(context: ServiceContext, slot: Slot) -> None:
@@ -223,7 +223,7 @@ def _hand_over(context: ServiceContext, slot: Slot) -> None:
         keep = [*clean, *([old] if old is not None else [])] or tasks[-1:]
     for task in tasks:
         if task not in keep:
-            context.say(slot, task, TaskState.SHUTDOWN)
+            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
 def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
@@ -258,23 +258,23 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
     by_itself = old.status.state in SELF_ENDED
     if not context.clean(old):
         delay = restarts.base_delay(service.spec.task.restart) if by_itself else 0.0
-        heir = restarts.Succession(delay=delay)
+        succession = restarts.Succession(delay=delay)
         rollout = "filling" if updating(service) else ""
     else:
-        heir = restarts.after_end(old, service) if by_itself else restarts.after_eviction(old)
+        succession = restarts.after_end(old, service) if by_itself else restarts.after_eviction(old)
         rollout = "failed" if failed_rollout(context, old) else ""
         if not rollout and not by_itself and old.rollout in ROLLED_OUT:
             rollout = "filling"
-    not_before = context.now + heir.delay if heir.delay else 0.0 if by_itself else old.not_before
+    not_before = context.now + succession.delay if succession.delay else 0.0 if by_itself else old.not_before
     return context.put(
         slot,
         replace(
             _blank(context, slot),
-            restarts=heir.restarts,
-            backoff=heir.backoff,
-            failing_since=heir.failing_since,
-            window_start=heir.window_start,
-            window_restarts=heir.window_restarts,
+            restarts=succession.restarts,
+            backoff=succession.backoff,
+            failing_since=succession.failing_since,
+            window_start=succession.window_start,
+            window_restarts=succession.window_restarts,
             not_before=not_before,
             rollout=rollout,
         ),
@@ -357,8 +357,8 @@ def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
         if context.alone:
             return _NEVER
         grace = old.spec.container.stop_grace_period
-        patience = max(STOP_TIMEOUT, (GRACE_PERIOD if grace is None else grace) + KILL_MARGIN)
-        latest = max(latest, max(task.meta.created_at, task.not_before) + patience)
+        timeout = max(STOP_TIMEOUT, (GRACE_PERIOD if grace is None else grace) + KILL_MARGIN)
+        latest = max(latest, max(task.meta.created_at, task.not_before) + timeout)
     return latest
 
 

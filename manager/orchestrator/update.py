@@ -70,9 +70,9 @@ PROGRESS_DEADLINE = 600.0
 MOST_PUT_OFF = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.
 Checking all of them would slow down a large cluster."""
-LOOK = 5.0
+CHECK_PERIOD = 5.0
 """Seconds between checks for whether a node now has room for an update's remaining tasks."""
-PAUSED_LOOK = 60.0
+PAUSED_CHECK_PERIOD = 60.0
 """Seconds between checks for free capacity once the update is paused for lack of it."""
 
 
@@ -179,7 +179,7 @@ def _can_resume(
     start_first, room = context.starts_first, CapacityCheck(context)
     if not todo or any(not _obstacle(context, room, slot, start_first) for slot in todo):
         return True
-    context.wake_at(context.service_key, context.now + PAUSED_LOOK)
+    context.wake_at(context.service_key, context.now + PAUSED_CHECK_PERIOD)
     return False
 
 
@@ -278,8 +278,8 @@ def _give_up_waiting(context: ServiceContext, slots: Sequence[Slot], task: Task)
 
 def _deadline(context: ServiceContext) -> float:
     """Return the seconds without progress after which the update fails; 0 means never."""
-    said = rollout_config(context.service).progress_deadline
-    return PROGRESS_DEADLINE if said is None else said
+    configured = rollout_config(context.service).progress_deadline
+    return PROGRESS_DEADLINE if configured is None else configured
 
 
 def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
@@ -287,7 +287,10 @@ def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStat
     seconds = _deadline(context)
     last = _last_progress(context, slots, status) + seconds
     if not seconds or last > context.now:
-        context.wake_at(context.service_key, min(last, context.now + LOOK) if seconds else context.now + LOOK)
+        context.wake_at(
+            context.service_key,
+            min(last, context.now + CHECK_PERIOD) if seconds else context.now + CHECK_PERIOD,
+        )
         return False
     return True
 
@@ -428,7 +431,7 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
         keep_running = start_first or _prepares_early(context)
         for task in slot.live:
             if task.id != new.id and not (keep_running and running(task)):
-                context.say(slot, task, TaskState.SHUTDOWN)
+                context.set_desired_state(slot, task, TaskState.SHUTDOWN)
     release(context, slot)
 
 
@@ -464,14 +467,14 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
         if task is None:
             continue
         if _irreplaceable(context, slot, task):
-            context.say(slot, task, TaskState.SHUTDOWN)
+            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
         else:
             _stop_for(context, slot, task, blocked_by(context, slot, task))
 
 
 def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
     for task in old:
-        context.say(slot, task, TaskState.SHUTDOWN)
+        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
     # The old task's time to stop counts from now, however long the successor has been waiting.
     context.put(slot, replace(successor, not_before=max(successor.not_before, context.now)))
     release(context, slot)
@@ -493,28 +496,29 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     stopped."""
     room, made = CapacityCheck(context), False
     for slot in slots:
-        heir = _unplaced_successor(context, slot)
+        successor = _unplaced_successor(context, slot)
         old = [t for t in slot.live if running(t)]
-        if heir is None or not old:
+        if successor is None or not old:
             continue
-        late = heir.rollout == "failed" or held_up(context.service)
-        lacks_address = heir.status.state == TaskState.NEW
+        late = successor.rollout == "failed" or held_up(context.service)
+        lacks_address = successor.status.state == TaskState.NEW
         crowded = lacks_address or room.beside(slot)
-        context.wake_at(context.service_key, context.now + PAUSED_LOOK)  # other services change the room
+        # Other services may free or take capacity meanwhile.
+        context.wake_at(context.service_key, context.now + PAUSED_CHECK_PERIOD)
         if not crowded or room.without(slot):
-            preflight.suspend(context, slot, heir)
+            preflight.suspend(context, slot, successor)
             continue
         if late and (made or any(map(_is_starting, slots))):
             continue
-        if heir.not_before > context.now:
-            context.wake_at(context.service_key, heir.not_before)
+        if successor.not_before > context.now:
+            context.wake_at(context.service_key, successor.not_before)
             continue
-        if room.in_place(slot) and not preflight.passed(context, slot, old[-1], heir):
+        if room.in_place(slot) and not preflight.passed(context, slot, old[-1], successor):
             continue
         if context.starts_first:
-            _record_stop_first(context, task_error(heir.status))
+            _record_stop_first(context, task_error(successor.status))
         made = True
-        _stop_for(context, slot, heir, old)
+        _stop_for(context, slot, successor, old)
     return made
 
 

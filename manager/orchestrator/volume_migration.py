@@ -64,7 +64,7 @@ class VolumeMoves:
         plan = Plan()
         for key in keys:
             if key[0] == "node":
-                _forgive(view, key[1], plan)
+                _clear_move_failures(view, key[1], plan)
                 continue
             volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
             if not volumes:
@@ -83,7 +83,7 @@ def _given_up(view: View, volume: Volume, failure: Reason, now: float) -> Volume
     return with_move_failure(stays, failure if _final(view, volume) else None, now)
 
 
-def _forgive(view: View, node_id: str, plan: Plan) -> None:
+def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
     """Clear the move failures of a node's volumes, so that its next drain tries to move them again."""
     for volume in view.volumes():
         if volume.trouble and volume.node_id == node_id:
@@ -196,11 +196,11 @@ def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     """Return the volume's record after a completed move, with the target as its new home node. The previous home node
     keeps a replica, if the volume is replicated and the data came from there."""
     copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
-    former = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
+    previous = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (
         replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)
     )
-    copies = (*former, *others)[: max(volume.spec.copies - 1, 0)]
+    copies = (*previous, *others)[: max(volume.spec.copies - 1, 0)]
     backups = volume.backups
     if move.snapshot:
         backups = replace(backups, series=move.series or backups.series or volume.id, provisional_until=0.0)

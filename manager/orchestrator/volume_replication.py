@@ -57,10 +57,10 @@ class Agenda:
     copies: list[Due] = field(default_factory=list[Due])
     misreported: list[Volume] = field(default_factory=list[Volume])
     """Corrected records for the volumes whose stored replication problem is out of date (see `too_few`)."""
-    next_look: float = math.inf
+    next_check: float = math.inf
 
-    def look_at(self, when: float) -> None:
-        self.next_look = min(self.next_look, when)
+    def check_at(self, when: float) -> None:
+        self.next_check = min(self.next_check, when)
 
 
 class VolumeFailover:
@@ -194,16 +194,16 @@ def due(view: View, now: float) -> Agenda:
         if nodes is None or not view.is_ready(group[0].node_id):
             continue
         if any(_beginning(view, volume) for volume in group):
-            agenda.look_at(now + BEGINNING)
+            agenda.check_at(now + BEGINNING)
             continue
         if len(nodes) < max(volume.spec.copies for volume in group) - 1:  # any task that ends may make room
-            agenda.look_at(now + min(map(pause, group)))
+            agenda.check_at(now + min(map(pause, group)))
         for rank, node_id in enumerate(nodes, 1):
             volumes = [volume for volume in group if volume.spec.copies > rank]
             if (when := _next_copy(volumes, node_id)) <= now:
                 agenda.copies.append(Due(volumes=volumes, node_id=node_id))
             else:
-                agenda.look_at(when)
+                agenda.check_at(when)
     return agenda
 
 

@@ -19,7 +19,7 @@ class MemberRemoved(Fatal):
     used."""
 
 
-class PeersSilent(Unavailable):
+class PeersUnreachable(Unavailable):
     """Raised when a joining etcd member could not reach the other members in time. It is then restarted."""
 
 
@@ -32,7 +32,7 @@ _CORRUPT = re.compile(
 )
 
 
-_TROUBLE = re.compile(r'"level":"(fatal|panic)"|^panic: |^fatal error: |^unexpected fault')
+_FATAL_LINE = re.compile(r'"level":"(fatal|panic)"|^panic: |^fatal error: |^unexpected fault')
 
 
 _REASONS = (
@@ -59,20 +59,20 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
             "from the cluster, run `pyswarm leave --force`"
         )
     if "could not retrieve cluster information" in text:
-        return PeersSilent("etcd cannot join: the other managers do not answer on their etcd peer port")
+        return PeersUnreachable("etcd cannot join: the other managers do not answer on their etcd peer port")
     lines = text.splitlines()
-    first = next((i for i, line in enumerate(lines) if _TROUBLE.search(line)), None)
-    trouble = "\n".join(lines[first:]) if first is not None else ""
-    said = _gist(lines[first]) if first is not None else "no error was logged"
+    first = next((i for i, line in enumerate(lines) if _FATAL_LINE.search(line)), None)
+    fatal_lines = "\n".join(lines[first:]) if first is not None else ""
+    summary = _gist(lines[first]) if first is not None else "no error was logged"
     for pattern, reason in _REASONS:
-        if found := re.search(pattern, trouble):
+        if found := re.search(pattern, fatal_lines):
             return Unavailable(f"etcd cannot run: {reason} ({found[0]})")
     # A full disk can cut the log off anywhere, even so that its end reads like a report of damaged data.
     if why := disk_error(directory):
         return Unavailable(f"etcd cannot run: {why}")
-    if _CORRUPT.search(trouble):
-        return damaged(directory, said)
-    return Unavailable(f"etcd stopped ({said})")
+    if _CORRUPT.search(fatal_lines):
+        return damaged(directory, summary)
+    return Unavailable(f"etcd stopped ({summary})")
 
 
 def disk_error(directory: Path) -> str:

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
-from manager.raft.etcd_errors import PeersSilent, damaged, diagnose
+from manager.raft.etcd_errors import PeersUnreachable, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, shown
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
@@ -73,7 +73,7 @@ class EtcdProcess:
     def __init__(self, config: EtcdConfig, tls: TLS) -> None:
         self.config = config
         self.restarts = 0
-        self.trouble = ""
+        self.recent_failure = ""
         """Why etcd last exited, if that was recent."""
         self.tls = tls
         """The certificate that etcd presents, and the root CAs that it will trust after its next start."""
@@ -135,7 +135,7 @@ class EtcdProcess:
             if isinstance(reason, Fatal):
                 raise reason
             log.warning("%s; restarting etcd", reason)
-            self.trouble = str(reason)
+            self.recent_failure = str(reason)
             delay = _BACKOFF_FIRST if loop.time() - self._started_at > _STEADY else delay
             await asyncio.sleep(delay)
             delay = min(delay * 2, _BACKOFF_MAX)
@@ -247,11 +247,11 @@ class EtcdProcess:
         if not any(wal.glob("*.wal")):
             raise damaged(self.config.directory, f"no write-ahead log in {wal}")
         assert self._program is not None
-        former = self._former
-        check_data(former.read_text() if former.exists() else "", self._program[1])
+        version_file = self._version_file
+        check_data(version_file.read_text() if version_file.exists() else "", self._program[1])
 
     @property
-    def _former(self) -> Path:
+    def _version_file(self) -> Path:
         """The file with the version of etcd that wrote the data."""
         return self.config.directory / "version"
 
@@ -296,7 +296,7 @@ class EtcdProcess:
             while not deadline.expired():
                 if self.pid is None:
                     reason = diagnose(self._new_log(), self.config.directory)
-                    if not isinstance(reason, PeersSilent):
+                    if not isinstance(reason, PeersUnreachable):
                         raise reason
                     await asyncio.sleep(0.2)
                     await self._launch(False)
@@ -323,7 +323,7 @@ class EtcdProcess:
             write_private(member, member_id.encode())
         (self.config.directory / "begun").touch()
         assert self._program is not None
-        _write_changed(self._former, shown(self._program[1]).encode())
+        _write_changed(self._version_file, shown(self._program[1]).encode())
 
     def _client(self) -> EtcdClient:
         return EtcdClient([self.config.local_endpoint], self.tls)
@@ -334,7 +334,7 @@ class EtcdProcess:
             self._rotate_log()
             if await within(_STEADY, process.wait()):
                 return
-            self.trouble = ""
+            self.recent_failure = ""
 
     def _new_log(self) -> str:
         """Return the latest child's log output, at most the last 64 KiB."""

@@ -20,7 +20,7 @@ from pyswarm.host.nodeconfig import Ports
 
 PERIOD = 0.5
 """Seconds between two probes."""
-PATIENCE = 0.5
+PROBE_TIMEOUT = 0.5
 """The timeout of a probe in seconds."""
 SILENCES = 2
 """Consecutive timeouts after which the machine counts as gone."""
@@ -48,7 +48,7 @@ def probe(address: str) -> Sign:
     """Open and close a connection. Blocks; a stall of the calling thread is not mistaken for a timeout."""
     host, _, port = address.rpartition(":")
     try:
-        with socket.create_connection((host.strip("[]"), int(port)), PATIENCE):
+        with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT):
             return Sign.ANSWERED
     except ConnectionRefusedError:
         return Sign.REFUSED
@@ -70,7 +70,7 @@ async def answering(hosts: Collection[str]) -> set[str]:
             )
             if probes[host].connect_ex((host, Ports().api)) == errno.ECONNREFUSED:
                 answered.add(host)
-        await asyncio.sleep(PATIENCE)
+        await asyncio.sleep(PROBE_TIMEOUT)
         return answered | {host for host, probe in probes.items() if _has_answered(probe)}
 
 

@@ -34,7 +34,7 @@ from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
 
-_PATIENCE = 4.0
+_JOIN_WAIT = 4.0
 """Seconds that a join request waits for the group to be ready. The caller then retries."""
 TEND_PERIOD = 2.0
 LONE_PERIOD = 60.0
@@ -46,7 +46,7 @@ join."""
 _RETRY = 0.3
 
 
-async def _unheeded(alone: bool) -> None:
+async def _ignore_alone(alone: bool) -> None:
     """The default `alone` callback, which does nothing."""
 
 
@@ -68,7 +68,7 @@ class RoleManager:
         clock: Clock,
         *,
         own: str = "",
-        alone: Callable[[bool], Awaitable[None]] = _unheeded,
+        alone: Callable[[bool], Awaitable[None]] = _ignore_alone,
         period: float = TEND_PERIOD,
     ) -> None:
         """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
@@ -92,7 +92,7 @@ class RoleManager:
         self._why = ""
         """Why the next change of Raft membership has to wait."""
         self._wakeup = asyncio.Event()
-        self._looked = asyncio.Event()
+        self._checked = asyncio.Event()
         """An event that is set, and then replaced, after each check of the Raft membership."""
 
     # ---------------------------------------------------------------------------------------- the service
@@ -113,9 +113,9 @@ class RoleManager:
         self._joiners[joiner.node_id] = joiner
         self._wakeup.set()
         try:
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_JOIN_WAIT):
                 while (answer := await self._place(joiner)) is None:
-                    await self._looked.wait()
+                    await self._checked.wait()
                 return answer
         except TimeoutError:
             raise Unavailable(
@@ -165,8 +165,8 @@ class RoleManager:
             except (Unavailable, Conflict) as error:
                 log.warning("cannot check the managers' health: %s", error)
             finally:
-                looked, self._looked = self._looked, asyncio.Event()
-                looked.set()
+                checked, self._checked = self._checked, asyncio.Event()
+                checked.set()
             await within(pause, self._wakeup.wait())
 
     async def _tend(self, records: Sequence[Node]) -> float:

@@ -148,11 +148,11 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
     for joiner in joiners:
         if place(joiner, members) is not None:
             continue
-        former = [m for m in members if m.name == joiner.node_id]
-        if former and not (former[0].learner or keeps_quorum(members, former[0])):
+        previous = [m for m in members if m.name == joiner.node_id]
+        if previous and not (previous[0].learner or keeps_quorum(members, previous[0])):
             continue
-        if former:
-            return Remove(former[0], "its manager has lost its data")
+        if previous:
+            return Remove(previous[0], "its manager has lost its data")
         if not any(m.learner or m.peer_url == joiner.peer_url for m in members):
             return Add(joiner)
     return None

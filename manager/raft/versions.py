@@ -40,18 +40,18 @@ def shown(version: Version) -> str:
 
 def check_version(version: Version) -> None:
     """Raise Fatal for a version that is unsupported or can lose data."""
-    way_out = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
+    fix = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
-        raise Fatal(f"etcd {shown(version)} is not safe to use with pyswarm: {why}: {way_out}")
+        raise Fatal(f"etcd {shown(version)} is not safe to use with pyswarm: {why}: {fix}")
     if version >= (4, 0, 0):
-        raise Fatal(f"etcd {shown(version)} is too new for this version of pyswarm: {way_out}")
+        raise Fatal(f"etcd {shown(version)} is too new for this version of pyswarm: {fix}")
 
 
-def check_data(former: str, version: Version) -> None:
-    """Raise Fatal if this etcd cannot use data written by the `former` version. "" means that it was not recorded, so
+def check_data(previous: str, version: Version) -> None:
+    """Raise Fatal if this etcd cannot use data written by the `previous` version. "" means that it was not recorded, so
     it was before 3.6."""
     unknown: Version = (3, 5, 0) if version >= FIRST_WITHOUT_PEM else version
-    last = _read(former) or unknown
+    last = _read(previous) or unknown
     if last[:2] > version[:2]:
         raise Fatal(
             f"this manager's data is from etcd {shown(last)}, which etcd {shown(version)} cannot read: "

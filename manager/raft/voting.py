@@ -100,14 +100,14 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
         sealer.save(config.state / SEAL_KEY)
         kept.append(sealer)
 
-    said = ""
+    last_error = ""
     addresses = config.join_address, config.api_address
     while True:
         try:
             process = await joining.join(member, lambda: node_tls(config), ask(config), keep, addresses)
             return process, kept[-1]
         except (PermissionDenied, Conflict) as error:
-            if str(error) != said:
+            if str(error) != last_error:
                 log.warning("this manager cannot join the other managers: %s", error)
-            said = str(error)
+            last_error = str(error)
         await asyncio.sleep(JOIN_RETRY)

@@ -106,7 +106,7 @@ def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
         volumes=(homes or Homes(view)).of(task),
         uses=volumes_of(task),
         stopping=_stopping(task, view),
-        beside=_beside(task, view),
+        beside=_namespace_owners(task, view),
     )
 
 
@@ -172,11 +172,11 @@ def _stopping(task: Task, view: View) -> frozenset[str]:
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not one_at_a_time(view, service):
         return frozenset()
-    former = (t for t in view.tasks_of_slot(task) if not wanted(t))
-    return frozenset(t.node_id for t in former if holds_resources(t))
+    stopped = (t for t in view.tasks_of_slot(task) if not wanted(t))
+    return frozenset(t.node_id for t in stopped if holds_resources(t))
 
 
-def _beside(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
+def _namespace_owners(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
     spec = task.spec.container
     joined = dict.fromkeys(
         mode.removeprefix("service:")
@@ -433,9 +433,9 @@ def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -
     return tuple(claimed)
 
 
-def node_reason(said: Sequence[str], node: Node | None) -> Reason | None:
+def node_reason(expressions: Sequence[str], node: Node | None) -> Reason | None:
     """Return why a task with these constraints cannot be placed on the node, judging only by the node's record."""
     if node is None:
         return _refusal(Code.NODE_GONE)
-    static = Static(parse_all(said))
+    static = Static(parse_all(expressions))
     return ready(static, node) or constraints(static, node)

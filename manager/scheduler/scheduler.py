@@ -38,7 +38,7 @@ REASON_REFRESH = 5.0
 """The least number of seconds between two updates of a waiting task's reason. Otherwise every change of a node would
 rewrite all waiting tasks."""
 
-BESIDE_LOOK = 1.0
+NAMESPACE_OWNER_CHECK = 1.0
 """Seconds between checks on whether a service whose namespaces other tasks join is running yet."""
 
 _MAX_STATICS = 256
@@ -217,7 +217,7 @@ class Scheduler:
                 for waiting in tasks[number:]:
                     self._wait(waiting, why, key, plan, now)
                 if request.beside:
-                    plan.wake_at(key, now + BESIDE_LOOK)
+                    plan.wake_at(key, now + NAMESPACE_OWNER_CHECK)
                 return
             if self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now) and tasks[number + 1 :]:
                 # The volume now has a home node, which restricts where the remaining tasks can go
@@ -235,10 +235,10 @@ class Scheduler:
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
         service = view.get(Service, task.service_id)
-        patience = service.spec.volumes_move_after if service is not None else None
-        if patience is None:
+        move_after = service.spec.volumes_move_after if service is not None else None
+        if move_after is None:
             return False
-        until = task.meta.created_at + patience
+        until = task.meta.created_at + move_after
         if until > now:
             plan.wake_at(key, until)
         return until <= now

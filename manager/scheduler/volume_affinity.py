@@ -159,8 +159,8 @@ def _writes(spec: TaskSpec, name: str) -> bool:
 def spread_out(view: View, name: str, volume: Volume | None) -> bool:
     """Return whether each node gets its own volume, because the tasks of a service that writes to it cannot share a
     node."""
-    said = volume is not None and volume.spec.per_node is not None
-    return not said and any(map(_spread, writers(view, name)))
+    explicit = volume is not None and volume.spec.per_node is not None
+    return not explicit and any(map(_spread, writers(view, name)))
 
 
 def _spread(service: Service) -> bool:

@@ -25,9 +25,9 @@ from manager.store.layout import (
 from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
 
-_OBJECTS_A_SECOND, _MOST_PATIENCE = 1000, 10.0
-"""The leadership lease grows by one second for every `_OBJECTS_A_SECOND` objects in the store, up to `_MOST_PATIENCE`
-seconds."""
+_OBJECTS_A_SECOND, _LONGEST_SIZE_LEASE = 1000, 10.0
+"""The leadership lease grows by one second for every `_OBJECTS_A_SECOND` objects in the store, up to
+`_LONGEST_SIZE_LEASE` seconds."""
 _SIZE_CHECK = 60.0
 """Seconds between checks of whether the store's size needs a longer lease."""
 _EVICT = 0.4
@@ -78,13 +78,13 @@ class Election:
         start, end = self._keys.range(None)
         request = pb.RangeRequest(key=start, range_end=end, count_only=True)
         found = await self._client.call(RANGE, request, repeatable=True)
-        return min(_MOST_PATIENCE, 1.0 + found.count / _OBJECTS_A_SECOND)
+        return min(_LONGEST_SIZE_LEASE, 1.0 + found.count / _OBJECTS_A_SECOND)
 
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, silence: float) -> None:
         """Until cancelled, move the election key to a new lease whenever another duration is requested or the store's
         size needs one. `silence` is the initial duration."""
         while True:
-            silence = await lease.next_wish(silence, _SIZE_CHECK)
+            silence = await lease.next_request(silence, _SIZE_CHECK)
             try:
                 wanted = max(silence, await self._lease_for_size())
                 if abs(wanted - lease.ttl) >= 1.0:
@@ -303,7 +303,7 @@ class _Lease:
         self.others: list[_Lease] = []
         """Leases that were granted to replace this one."""
         self._counts = self
-        self._wish: tuple[float, asyncio.Future[None]] | None = None
+        self._request: tuple[float, asyncio.Future[None]] | None = None
         """A requested lease duration in seconds, and the future of the caller that waits for it."""
         self._wished = asyncio.Event()
         self._renewals = client.keep_alive(id, ttl, asked, self.lost.set)
@@ -321,31 +321,31 @@ class _Lease:
         """Ask for the leadership lease to last `silence` seconds without renewal, and wait until that is in effect.
         Raises Deposed if leadership is lost. Only one caller at a time."""
         done = asyncio.get_running_loop().create_future()
-        self._wish = silence, done
+        self._request = silence, done
         self._wished.set()
         async with run_concurrently(self.lost.wait()) as (lost,):
             await until_first(done, lost)
         if self.lost.is_set():
             raise Deposed("this manager is no longer the leader")
 
-    async def next_wish(self, last: float, timeout: float) -> float:
+    async def next_request(self, last: float, timeout: float) -> float:
         """Wait for a request to change the lease's duration, and return that duration. Returns `last` if none arrives
         within `timeout` seconds."""
         await within(timeout, self._wished.wait())
-        return last if self._wish is None else self._wish[0]
+        return last if self._request is None else self._request[0]
 
     def met(self, silence: float) -> None:
-        if self._wish is not None and self._wish[0] == silence:
-            if not self._wish[1].done():
-                self._wish[1].set_result(None)
-            self._wish = None
+        if self._request is not None and self._request[0] == silence:
+            if not self._request[1].done():
+                self._request[1].set_result(None)
+            self._request = None
             self._wished.clear()
 
     async def replaced_by(self, other: _Lease) -> None:
         """Switch to the lease `other`, and stop renewing the previous one."""
-        former, self._counts, self.ttl = self._counts, other, other.ttl
+        previous, self._counts, self.ttl = self._counts, other, other.ttl
         self.watch_over(other.lost.wait())
-        await former.let_go()
+        await previous.let_go()
 
     async def let_go(self) -> None:
         """Stop renewing without marking the lease as lost."""

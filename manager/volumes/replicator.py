@@ -47,10 +47,10 @@ class VolumeReplicator(ScheduledWork):
         self._not_before = {key: when for key, when in self._not_before.items() if when > now}
         for each in sorted(agenda.copies, key=lambda each: each.last):
             if when := self._not_before.get((each.volumes[0].id, each.node_id)):
-                agenda.look_at(when)
+                agenda.check_at(when)
             elif self._idle(each.volumes):
                 self._start(group, each.volumes, self._replicate(each))
-        return agenda.next_look - now
+        return agenda.next_check - now
 
     async def _replicate(self, what: Due) -> None:
         volumes, key = what.volumes, (what.volumes[0].id, what.node_id)

@@ -115,7 +115,7 @@ class Method:
 
 
 _CONTROL: frozenset[Role] = frozenset({"admin", "manager", "user"})
-_PEOPLE: frozenset[Role] = frozenset({"admin"})
+_ADMINS: frozenset[Role] = frozenset({"admin"})
 _NODE: frozenset[Role] = frozenset({"worker", "manager"})
 _MANAGER: frozenset[Role] = frozenset({"manager"})
 _ANYONE: frozenset[Role] = frozenset({"anyone", "worker", "manager", "admin", "user"})
@@ -202,7 +202,7 @@ METHODS: tuple[Method, ...] = (
     Method("CA", "Issue", IssueRequest, IssueResponse, roles=_ANYONE),
     Method("CA", "Renew", RenewRequest, IssueResponse, roles=_NODE),
     Method("Raft", "Join", JoinRaftRequest, JoinRaftResponse, roles=_MANAGER),
-    Method("Lock", "Unlock", UnlockRequest, Empty, roles=_PEOPLE),
-    Method("Vault", "SealKeys", Empty, SealKeysResponse, roles=_PEOPLE),
+    Method("Lock", "Unlock", UnlockRequest, Empty, roles=_ADMINS),
+    Method("Vault", "SealKeys", Empty, SealKeysResponse, roles=_ADMINS),
 )
 METHOD: Mapping[str, Method] = {f"{m.service}.{m.name}": m for m in METHODS}

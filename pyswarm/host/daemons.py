@@ -16,7 +16,7 @@ from pathlib import Path
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import startup, supervisor
 from pyswarm.host.deadline import IdleDeadline
-from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, keep_trouble
+from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, record_registration_problem
 
 STOP_TIMEOUT = 60.0
 POLL_PERIOD = 0.02
@@ -34,7 +34,7 @@ def start(config: NodeConfig) -> None:
     _have_group()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
-        keep_trouble(config, None)  # delete the registration error that a previous agent left
+        record_registration_problem(config, None)  # delete the registration error that a previous agent left
     if config.service_manager != "systemd":
         supervisor.ensure(config.state, config.run)
         return
@@ -195,7 +195,7 @@ def log_location(config: NodeConfig, name: str) -> str:
     return str(config.state / "log" / f"{name}.log")
 
 
-def last_words(config: NodeConfig) -> str:
+def last_log_lines(config: NodeConfig) -> str:
     """Return the last lines of the daemons' logs, for an error message."""
     return startup.recent_logs(config.state, systemd=config.service_manager == "systemd")
 
@@ -205,3 +205,7 @@ def delete(path: Path) -> None:
         shutil.rmtree(path, ignore_errors=True)
     else:
         path.unlink(missing_ok=True)
+
+
+# Aliases for the names that earlier releases used.
+last_words = last_log_lines

@@ -223,7 +223,7 @@ def recovered(run: Path) -> NodeConfig | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class RegistrationProblem:
     """Why a node's agent cannot register with a manager."""
 
     text: str = ""
@@ -232,14 +232,15 @@ class Trouble:
     """Whether the problem persists until the user acts."""
 
 
-def trouble(config: NodeConfig) -> Trouble:
+def registration_problem(config: NodeConfig) -> RegistrationProblem:
+    """Return why the agent cannot register with a manager. Its `text` is "" if no problem is recorded."""
     try:
-        return Trouble(**json.loads(config.trouble_file.read_text()))
+        return RegistrationProblem(**json.loads(config.trouble_file.read_text()))
     except (OSError, ValueError, TypeError):
-        return Trouble()
+        return RegistrationProblem()
 
 
-def keep_trouble(config: NodeConfig, found: Trouble | None) -> None:
+def record_registration_problem(config: NodeConfig, found: RegistrationProblem | None) -> None:
     """Record why the agent cannot register; None removes the record."""
     if found is None:
         config.trouble_file.unlink(missing_ok=True)
@@ -306,3 +307,9 @@ def write_private(path: Path, data: bytes) -> None:
         os.fsync(directory)
     finally:
         os.close(directory)
+
+
+# Aliases for the names that earlier releases used.
+Trouble = RegistrationProblem
+trouble = registration_problem
+keep_trouble = record_registration_problem

@@ -53,10 +53,10 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
     for name in names:
         stack = await client.services([("label", f"{STACK_LABEL}={name}")])
         if stack:
-            services += [each for each in stack if not _silent(each.spec.task)]
+            services += [each for each in stack if not _keeps_no_logs(each.spec.task)]
             continue
         service, task = await find(client, name)
-        if _silent(service.spec.task if service else task.spec if task else None):
+        if _keeps_no_logs(service.spec.task if service else task.spec if task else None):
             raise Conflict(
                 f"{name}: configured logging driver does not support reading: the driver is `none`, which "
                 "keeps no logs"
@@ -66,7 +66,7 @@ async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], l
     return services, tasks
 
 
-def _silent(spec: TaskSpec | None) -> bool:
+def _keeps_no_logs(spec: TaskSpec | None) -> bool:
     return spec is not None and spec.log_driver is not None and spec.log_driver.name == "none"
 
 

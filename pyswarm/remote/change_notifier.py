@@ -21,7 +21,7 @@ class ChangeNotifier:
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
         """`events` opens an event stream. Each stream must start with an event, so that changes made before it was
         opened are not missed."""
-        self._heard = asyncio.Event()
+        self._changed = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")
 
@@ -29,7 +29,7 @@ class ChangeNotifier:
         while True:
             with suppress(PyswarmError):  # the caller's own poll reports the same error
                 async for _ in events():
-                    self._heard.set()
+                    self._changed.set()
             await asyncio.sleep(LATEST)
 
     async def wait(self) -> None:
@@ -37,8 +37,8 @@ class ChangeNotifier:
         with suppress(TimeoutError):
             async with asyncio.timeout(LATEST):
                 await asyncio.sleep(SOONEST)
-                await self._heard.wait()
-        self._heard.clear()
+                await self._changed.wait()
+        self._changed.clear()
 
     async def close(self) -> None:
         await self._listening.end()

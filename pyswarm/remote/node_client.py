@@ -27,7 +27,7 @@ CHUNK = 256 * 1024
 Say = Callable[[str], None]
 
 
-def _silent(text: str) -> None:
+def _ignore_progress(text: str) -> None:
     del text
 
 
@@ -39,7 +39,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _silent,
+    say: Say = _ignore_progress,
 ) -> Answer: ...
 @overload
 async def ask(
@@ -49,7 +49,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _silent,
+    say: Say = _ignore_progress,
 ) -> Any: ...
 async def ask(
     client: Client,
@@ -58,7 +58,7 @@ async def ask(
     *,
     node: str = "",
     data: AsyncIterator[bytes] | None = None,
-    say: Say = _silent,
+    say: Say = _ignore_progress,
 ) -> Any:
     """Send a command of `pyswarm.api.node_commands`, or a verb with arguments, to a node's agent and return the result.
     `node` is a node id, or "" for the connected manager's node. `data` is streamed after the request, and `say`
@@ -92,7 +92,7 @@ async def converse(
     dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],
     *,
     node: str = "",
-    say: Say = _silent,
+    say: Say = _ignore_progress,
 ) -> Answer:
     """Send a command to a node's agent like `ask`, for a command whose input depends on the data that the agent sends.
     `dialogue` yields the input, and is given a function that returns the agent's next message. Raises the error of the

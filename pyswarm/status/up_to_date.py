@@ -100,22 +100,22 @@ def up_to_date(service: Service, task: Task) -> bool:
 def same_work(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task matches `spec`, ignoring placement. A standalone container also matches with different
     limits or networks, because its node changes those in place."""
-    said = spec.task
+    template = spec.task
     if is_standalone(task):
-        wanted = said.container
+        wanted = template.container
         own = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
-        changed = replace(task.spec, resources=said.resources, networks=said.networks, container=own)
+        changed = replace(task.spec, resources=template.resources, networks=template.networks, container=own)
         task = replace(task, spec=changed)
     ours = replace(
         task.spec,
-        placement=said.placement,
-        restart=said.restart,
-        registry_auth=said.registry_auth,
-        built_image=said.built_image,
-        log_driver=said.log_driver if said.log_driver is None else task.spec.log_driver,
+        placement=template.placement,
+        restart=template.restart,
+        registry_auth=template.registry_auth,
+        built_image=template.built_image,
+        log_driver=template.log_driver if template.log_driver is None else task.spec.log_driver,
     )
     return (
-        ours == said
+        ours == template
         and task.slot_volumes == spec.volumes_per_slot
         and _same_host_ports(task.endpoint.ports, spec.endpoint.ports)
         and (task.proxied or _publishes(task.endpoint) or not (spec.domains or _publishes(spec.endpoint)))

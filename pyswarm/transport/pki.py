@@ -219,9 +219,9 @@ def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
     if it has none, the id of the trusted root that signed it. Returns "" if neither is found."""
     leaf = load_certificates(certificate)[0]
     with contextlib.suppress(x509.ExtensionNotFound):
-        said = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
-        if said is not None:
-            return said.hex()
+        stated = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
+        if stated is not None:
+            return stated.hex()
     signers = (root for root in load_certificates(trust) if _signed_by(leaf, root))
     return next((_subject_key_id(root).hex() for root in signers), "")
 

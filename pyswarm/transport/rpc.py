@@ -465,8 +465,8 @@ class _End:
     (https://github.com/grpc/grpc/issues/36066)."""
 
     def __init__(self, call: Any) -> None:
-        self._said: grpc.aio.AioRpcError | None = None
-        self._heard = asyncio.Event()
+        self._status: grpc.aio.AioRpcError | None = None
+        self._ended = asyncio.Event()
         call.add_done_callback(self._note)
 
     def _note(self, call: Any) -> None:
@@ -474,8 +474,8 @@ class _End:
         code, details = _at_once(call.code()), _at_once(call.details())
         if details != _NOT_SENT:
             trailing = _at_once(call.trailing_metadata()) or grpc.aio.Metadata()
-            self._said = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, details, "")
-            self._heard.set()
+            self._status = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, details, "")
+            self._ended.set()
 
     async def behind(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
         """Return the server's real error if gRPC reported only a failure to send. Returns None if the call in fact
@@ -483,10 +483,10 @@ class _End:
         if error.details() != _NOT_SENT:
             return error
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._heard.wait(), 1.0)
-        if self._said is None:
+            await asyncio.wait_for(self._ended.wait(), 1.0)
+        if self._status is None:
             return error
-        return None if self._said.code() is grpc.StatusCode.OK else self._said
+        return None if self._status.code() is grpc.StatusCode.OK else self._status
 
 
 _NOT_SENT = "Internal error from Core"

@@ -124,12 +124,12 @@ class Schedule:
 def parse(text: str, time_zone: str = "") -> Schedule:
     """Parse a schedule. Raises Invalid, naming the invalid field."""
     zone = _zone(time_zone)
-    said = MACROS.get(text.strip().lower(), text.strip())
-    if said.startswith("@every"):
-        return Schedule(zone, every=_every(text, said.removeprefix("@every").strip()))
-    if said.startswith("@"):
+    expanded = MACROS.get(text.strip().lower(), text.strip())
+    if expanded.startswith("@every"):
+        return Schedule(zone, every=_every(text, expanded.removeprefix("@every").strip()))
+    if expanded.startswith("@"):
         raise Invalid(f"schedule {text!r}: unknown macro: use {', '.join(sorted(MACROS))} or @every 1h30m")
-    words = said.split()
+    words = expanded.split()
     if len(words) != len(_FIELDS):
         raise Invalid(
             f"schedule {text!r} has {len(words)} fields, not 5: minute, hour, day of month, month, day of week"

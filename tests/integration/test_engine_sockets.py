@@ -118,7 +118,7 @@ async def served(directory: Path) -> AsyncGenerator[tuple[str, asyncio.Task[None
 async def test_an_idle_connection_without_a_request_is_closed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(main, "PATIENCE", 0.2)
+    monkeypatch.setattr(main, "HANDSHAKE_TIMEOUT", 0.2)
     async with served(tmp_path) as (path, _):
         async with aiohttp.ClientSession(connector=aiohttp.UnixConnector(path)) as http:
             async with http.get("http://docker/events") as events:

@@ -98,7 +98,7 @@ def _remove_too_many(context: slots.ServiceContext, every: object, count: int) -
 
 def _keep_slot_as_history(context: slots.ServiceContext, slot: slots.Slot) -> None:
     for task in list(slot.tasks):
-        context.say(slot, task, TaskState.SHUTDOWN)
+        context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
 def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool) -> None:
@@ -107,7 +107,7 @@ def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_firs
     new = slots.create(context, slot)
     for task in slot.live:
         if task.id != new.id:
-            context.say(slot, task, TaskState.SHUTDOWN)
+            context.set_desired_state(slot, task, TaskState.SHUTDOWN)
     slots.release(context, slot)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
-from manager.raft.etcd_errors import MemberRemoved, PeersSilent, diagnose
+from manager.raft.etcd_errors import MemberRemoved, PeersUnreachable, diagnose
 from manager.raft.versions import check_data, check_group, check_version, parse_version
 from manager.store import Change, Delete, Put
 from manager.store.layout import Keys, in_parts, name_steps, successor
@@ -172,7 +172,7 @@ def test_flags_that_newer_etcd_versions_have_renamed() -> None:
         (
             '{"level":"fatal","msg":"discovery failed","error":"cannot fetch cluster info from peer urls: could '
             'not retrieve cluster information from the given URLs"}',
-            PeersSilent,
+            PeersUnreachable,
             "the other managers do not answer",
         ),
         ("", Unavailable, "no error was logged"),

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from manager.dispatcher.registration import MAX_WORDS, believed, check
+from manager.dispatcher.registration import MAX_MESSAGE_LENGTH, believed, check
 from pyswarm.api import SessionRequest
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import NodeDescription, TaskStatus
@@ -74,7 +74,7 @@ def test_the_size_of_a_task_status_report_is_bounded() -> None:
     status = TaskStatus(message="m", err="e", timestamp=1.0)
     assert believed(status) is status
     cut = believed(replace(status, err="e" * 10_000_000))
-    assert (cut.message, cut.err) == ("m", "e" * MAX_WORDS)
+    assert (cut.message, cut.err) == ("m", "e" * MAX_MESSAGE_LENGTH)
     for bad in (float("nan"), float("inf")):
         with pytest.raises(Invalid, match="time"):
             believed(replace(status, finished_at=bad))

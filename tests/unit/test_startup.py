@@ -88,4 +88,4 @@ def test_under_systemd_the_logs_come_from_the_journal(
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     config = NodeConfig(node_id="n", cluster_id="c", state_dir=str(tmp_path), service_manager="systemd")
-    assert daemons.last_words(config) == "  manager: etcd did not answer"
+    assert daemons.last_log_lines(config) == "  manager: etcd did not answer"

@@ -22,7 +22,7 @@ def _stage(*lines: str) -> Stage:
 
 def _due(stage: Stage) -> tuple[list[str], float]:
     agenda = due(stage.view, stage.now)
-    return [each.node_id for each in agenda.copies], agenda.next_look
+    return [each.node_id for each in agenda.copies], agenda.next_check
 
 
 def test_replicas_are_placed_where_their_services_can_run() -> None:

@@ -88,15 +88,15 @@ def _default(field: dataclasses.Field[Any]) -> Any:
     return field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
 
 
-def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
+def of_volume(spec: VolumeSpec, previous: VolumeSpec) -> list[str]:
     """Return the changed volume settings that only an administrator may set. These include backups, which run restic as
     root on the node's files, and hooks, which run in any container that mounts the volume."""
-    found = of_driver(spec.driver) if spec.driver != former.driver else []
-    new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, former))
+    found = of_driver(spec.driver) if spec.driver != previous.driver else []
+    new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, previous))
     changed = {
         "backup": new != old,
-        "before": spec.before != former.before,
-        "after": spec.after != former.after,
+        "before": spec.before != previous.before,
+        "after": spec.after != previous.after,
     }
     return [*found, *(name for name, differs in changed.items() if differs)]
 

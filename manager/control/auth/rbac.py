@@ -180,9 +180,9 @@ class Access:
             if isinstance(changed.after, Service):
                 self._judge_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
-                former = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
+                previous = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
                 self._refuse(
-                    f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, former)
+                    f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, previous)
                 )
             if isinstance(changed.after, Secret):
                 backed = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
@@ -389,11 +389,11 @@ NODE_PORTS = frozenset((22, *range(2375, 2381)))
 
 def _own_ports(view: View) -> frozenset[int]:
     """Return the ports on which the nodes themselves listen."""
-    said = [view.settings.ui_addr]
+    addresses = [view.settings.ui_addr]
     for node in view.nodes():
         if node.manager_status is not None:
-            said += [node.manager_status.addr, node.manager_status.api]
-    found = (address.rpartition(":")[2] for address in said)
+            addresses += [node.manager_status.addr, node.manager_status.api]
+    found = (address.rpartition(":")[2] for address in addresses)
     tunnel = view.settings.data_path_port
     return (
         NODE_PORTS

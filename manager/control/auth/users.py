@@ -138,9 +138,9 @@ class UserService:
             user = next((each for each in users if each.id == known.id), None)
             if user is None or user.password != known.password:
                 raise PermissionDenied(WRONG)
-            lasting = [each for each in user.sessions if each.ends > now][1 - MOST_SESSIONS :]
+            unexpired = [each for each in user.sessions if each.ends > now][1 - MOST_SESSIONS :]
             session = SignedIn(digest=session_digest(token), ends=now + IDLE, limit=now + SESSION)
-            _write(tx, _with(users, replace(user, sessions=(*lasting, session))))
+            _write(tx, _with(users, replace(user, sessions=(*unexpired, session))))
 
         await self._controller.submit(write)
         log.info("%s signed in from %s", known.name, request.source or "this machine")

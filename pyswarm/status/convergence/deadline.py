@@ -58,8 +58,8 @@ class ProgressDeadline:
             self._further = now
         if now - self._moving >= STANDSTILL and (reason := _standstill(going.values())):
             return reason
-        patience = max(map(_deadline, mine), default=0.0)
-        return NO_PROGRESS.format(patience) if patience and now - self._further >= patience else ""
+        limit = max(map(_deadline, mine), default=0.0)
+        return NO_PROGRESS.format(limit) if limit and now - self._further >= limit else ""
 
     def _got_further(self, going: Collection[Progress]) -> bool:
         further = not going
@@ -88,8 +88,8 @@ def _moves(each: Progress, service: Service, now: float) -> bool:
 def _deadline(service: Service) -> float:
     """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
     config = update_config(service.spec.update)
-    said = DEADLINE if config.progress_deadline is None else config.progress_deadline
-    return said and said + config.delay + monitor(service) + _canary_time(service)
+    configured = DEADLINE if config.progress_deadline is None else config.progress_deadline
+    return configured and configured + config.delay + monitor(service) + _canary_time(service)
 
 
 def _canary_time(service: Service) -> float:

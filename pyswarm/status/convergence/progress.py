@@ -98,8 +98,8 @@ class Progress:
 
 def monitor(service: Service) -> float:
     """Seconds a task must run before it counts as stable: the update's monitor, Swarm's 5 by default."""
-    said = update_config(service.spec.update).monitor
-    return 5.0 if said is None else said
+    configured = update_config(service.spec.update).monitor
+    return 5.0 if configured is None else configured
 
 
 def assess(
@@ -108,8 +108,8 @@ def assess(
     """Return the service's progress. With `rolling_back`, a completed rollback is not a failure."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
-    look = _Look(service, now, known, of_service(service, tasks))
-    return _judged(look, _progress(look), rolling_back)
+    snapshot = _Snapshot(service, now, known, of_service(service, tasks))
+    return _judged(snapshot, _progress(snapshot), rolling_back)
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
@@ -121,7 +121,7 @@ def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
     )
 
 
-class _Look:
+class _Snapshot:
     """A snapshot of one service and its tasks, grouped by slot (replica) with the newest task first."""
 
     def __init__(self, service: Service, now: float, known: Known, tasks: Sequence[Task]) -> None:
@@ -186,26 +186,26 @@ class _Look:
         return self._matcher.clean(newest) and not followed(newest, self.service)
 
 
-def _progress(look: _Look) -> Progress:
+def _progress(snapshot: _Snapshot) -> Progress:
     """Count the service's converged slots (replicas) and list the others, without deciding whether it has converged or
     failed."""
-    found = [(slot, look.done(slot)) for slot in look.slots]
+    found = [(slot, snapshot.done(slot)) for slot in snapshot.slots]
     done = [task for _, task in found if task is not None]
-    rest = [slot for slot, task in found if task is None and look.left(slot)]
-    desired = look.desired()
+    rest = [slot for slot, task in found if task is None and snapshot.left(slot)]
+    desired = snapshot.desired()
     over = len(done) >= desired > 0 and not rest and not any(map(running, done))
-    failed = [task for task in look.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
+    failed = [task for task in snapshot.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
     return Progress(
-        name=look.service.spec.name,
+        name=snapshot.service.spec.name,
         running=min(len(done), desired),
         desired=desired,
         verdict="going",
-        lagging=tuple(_lagging(look, slot) for slot in rest),
+        lagging=tuple(_lagging(snapshot, slot) for slot in rest),
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
-        verb="completed" if is_job(look.service) or over else "running",
-        notes=tuple(_notes(look)),
-        phase=_phase(look.service),
+        verb="completed" if is_job(snapshot.service) or over else "running",
+        notes=tuple(_notes(snapshot)),
+        phase=_phase(snapshot.service),
     )
 
 
@@ -217,12 +217,12 @@ def _phase(service: Service) -> str:
     return found.text if found is not None else ""
 
 
-def _judged(look: _Look, base: Progress, rolling_back: bool) -> Progress:
-    status = look.service.update_status
+def _judged(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Progress:
+    status = snapshot.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         why = f"service {status.state.replace('_', ' ')}: {status.message}".rstrip(": ")
-        if status.state == "paused" and look.service.previous_spec is not None:
-            why += f". `pyswarm service rollback {look.service.spec.name}` restores the previous version"
+        if status.state == "paused" and snapshot.service.previous_spec is not None:
+            why += f". `pyswarm service rollback {snapshot.service.spec.name}` restores the previous version"
         return replace(base, verdict="failed", why=why, failure=update_state(status))
     if status is not None and status.state == "rollback_completed" and not rolling_back:
         why = f"service rolled back: {status.message}".rstrip(": ")
@@ -230,12 +230,14 @@ def _judged(look: _Look, base: Progress, rolling_back: bool) -> Progress:
         return replace(
             base, verdict="failed", why=why, failure=status.rollback_reason or update_state(status)
         )
-    dead = next((slot[0] for slot in look.slots if look.done(slot) is None and look.given_up(slot)), None)
+    dead = next(
+        (slot[0] for slot in snapshot.slots if snapshot.done(slot) is None and snapshot.given_up(slot)), None
+    )
     if dead is not None and base.running < base.desired:
         cause = end_reason(dead) if dead.status.state in SELF_ENDED else reason(Code.EVICTED)
         failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
         return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
-    if updating(look.service) or base.running < base.desired or base.lagging:
+    if updating(snapshot.service) or base.running < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")
 
@@ -244,25 +246,27 @@ def _name(task: Task) -> str:
     return f"{task.service_name}.{task.slot or human.short(task.node_id)}"
 
 
-def _lagging(look: _Look, slot: Sequence[Task]) -> Lagging:
+def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     task = next((task for task in slot if wanted(task)), slot[0])
-    needs = _needs(look.service, task)
-    former = next((other for other in slot if other is not task), None)
-    if not needs and fails_each_time(task, former, look.now):
+    needs = _needs(snapshot.service, task)
+    previous = next((other for other in slot if other is not task), None)
+    if not needs and fails_each_time(task, previous, snapshot.now):
         needs = "repair"
-    cause = pending_reason(task, look.now) or _holds_back(look, slot, task, needs)
+    cause = pending_reason(task, snapshot.now) or _holds_back(snapshot, slot, task, needs)
     if cause is not None and cause.code == Code.RESTART_DELAY:
-        cause = restart_delay(task, look.now, _previous_error(slot, task))
-    troubled = (bool(task.status.err) and not in_preflight(task)) or _tries_again(task, former, look.now)
+        cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
+    troubled = (bool(task.status.err) and not in_preflight(task)) or _tries_again(
+        task, previous, snapshot.now
+    )
     return Lagging(
         _name(task), task.status.state.name.lower(), str(cause or ""), task.id, needs, troubled, cause
     )
 
 
-def _tries_again(task: Task, former: Task | None, now: float) -> bool:
+def _tries_again(task: Task, previous: Task | None, now: float) -> bool:
     if not wanted(task) or running(task) or task.waiting_for:
         return False
-    return task.not_before > now or (former is not None and bool(former.status.err))
+    return task.not_before > now or (previous is not None and bool(previous.status.err))
 
 
 def _needs(service: Service, task: Task) -> Needs:
@@ -283,13 +287,13 @@ def _no_place_for_next(service: Service) -> Reason | None:
     return found and found.find(Code.NO_CAPACITY)
 
 
-def _holds_back(look: _Look, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
+def _holds_back(snapshot: _Snapshot, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
     """Return what a task is waiting for, when its own record has no reason. It is inferred from the service's update
     and the slot's other tasks."""
     if not wanted(task):
         return reason(Code.STOPPING)
     if running(task):
-        return _no_place_for_next(look.service) if needs == "place" else None
+        return _no_place_for_next(snapshot.service) if needs == "place" else None
     if task.desired_state == TaskState.READY and any(holds_resources(t) for t in slot if not wanted(t)):
         return reason(Code.WAITING_FOR_PREVIOUS_TASK)
     previous = _previous_error(slot, task)
@@ -302,20 +306,20 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
     return next((task_error(other.status) for other in failed if other.spec == task.spec), None)
 
 
-def _notes(look: _Look) -> Iterable[str]:
+def _notes(snapshot: _Snapshot) -> Iterable[str]:
     """Describe a canary that tested nothing, and the nodes on which a global service cannot be deployed or updated
     now."""
-    status = look.service.update_status
+    status = snapshot.service.update_status
     if status is not None and status.canary_untested is not None:
         yield status.canary_untested.text
-    if not is_global(look.service):
+    if not is_global(snapshot.service):
         return
-    if not any(takes_new_tasks(node, look.service) for node in look.known.nodes.values()):
+    if not any(takes_new_tasks(node, snapshot.service) for node in snapshot.known.nodes.values()):
         yield "no node can run the service's tasks now"
-    running_on = {task.node_id for task in look.tasks if live(task) and running(task)}
-    for node in sorted(look.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
+    running_on = {task.node_id for task in snapshot.tasks if live(task) and running(task)}
+    for node in sorted(snapshot.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
         name = node.description.hostname or node.id
-        if not node_matches(look.service.spec.task.placement.constraints, node):
+        if not node_matches(snapshot.service.spec.task.placement.constraints, node):
             continue
         if lost(node) and node.spec.availability == "active":
             yield f"{name} is down: its task is updated when the node is back"

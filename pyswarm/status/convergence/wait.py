@@ -134,7 +134,7 @@ async def _watch(
     view: View,
     follower: asyncio.Future[None],
 ) -> None:
-    started, patience = clock.monotonic(), ProgressDeadline(clock.now())
+    started, progress_deadline = clock.monotonic(), ProgressDeadline(clock.now())
     stable_since: dict[str, float] = {}
     while True:
         if follower.done():
@@ -153,7 +153,7 @@ async def _watch(
                 view.finish(found)
                 return
             if what.timeout is None and (
-                reason := patience.over(found, watched.known.services.values(), clock.now())
+                reason := progress_deadline.over(found, watched.known.services.values(), clock.now())
             ):
                 going = [each for each in found if each.verdict != "stable"]
                 raise NotConverged(f"{await _explained(client, going, 'did not converge')}\n{reason}")
@@ -231,6 +231,10 @@ def notes(found: Sequence[Progress]) -> list[str]:
     return [f"{each.name}: {note}" for each in found for note in each.notes]
 
 
-def last_words(found: Sequence[Progress]) -> list[str]:
+def closing_lines(found: Sequence[Progress]) -> list[str]:
     """Return the final lines to print: the notes, and that each service has converged."""
     return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]
+
+
+# Aliases for the names that earlier releases used.
+last_words = closing_lines
