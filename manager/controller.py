@@ -109,7 +109,7 @@ class Controller:
         """Seconds for which the control loop's current iteration has blocked the event loop."""
         self._set_forward = set_forward
         self._latest, self._latest_monotonic = 0.0, 0.0
-        """The time of the last round, on the wall clock and on the monotonic clock."""
+        """The time of the control loop's last iteration, on the wall clock and on the monotonic clock."""
         self._left_out = 0.0
         """Seconds by which the system clock has jumped forward since the last commit."""
         self._written: dict[tuple[Kind, str], Object] = {}

@@ -41,7 +41,7 @@ class WebUISocket:
             self._changed.set()
 
     async def run(self) -> None:
-        """Serve until cancelled."""
+        """Serve the web UI until cancelled."""
         while True:
             self._changed.clear()
             async with run_concurrently(self._serve(self._wanted)):

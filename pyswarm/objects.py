@@ -1324,7 +1324,7 @@ class ProxyReport(Message):
     routes: tuple[RouteTraffic, ...] = ()
     tasks: tuple[TaskTraffic, ...] = ()
     node_id: str = ""
-    """Set by the manager that receives the report."""
+    """The id of the reporting node, set by the manager that receives the report."""
     certificates: tuple[str, ...] = ()
     """The ids of the certificates that the proxy presents."""
 

@@ -267,7 +267,7 @@ class ResourceRequirements(Message):
     swappiness: int | None = None
     cpu_shares: int = 0
     cpu_period: int = 0
-    """In microseconds; 0 uses the kernel's default."""
+    """The CPU quota period in microseconds; 0 uses the kernel's default."""
     cpu_quota: int = 0
     cpu_rt_period: int = 0
     cpu_rt_runtime: int = 0
@@ -463,7 +463,7 @@ class CronSchedule(Message):
     schedule: str
     """A cron expression with five fields, or a macro such as @hourly."""
     time_zone: str = ""
-    """IANA name; "" is UTC."""
+    """The schedule's time zone as an IANA name; "" is UTC."""
     concurrency: Literal["allow", "forbid", "replace"] = "forbid"
     history: int = 3
     starting_deadline: float | None = None
@@ -628,7 +628,7 @@ def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IpamPool(Message):
     subnet: str = ""
-    """In CIDR form; "" requests a subnet from the cluster's address pools."""
+    """The subnet in CIDR form; "" requests a subnet from the cluster's address pools."""
     ip_range: str = ""
     gateway: str = ""
     aux_addresses: StrMap = field(default_factory=_map)

@@ -269,7 +269,7 @@ class Tracker:
     # ------------------------------------------------------------------------------------------------- changes
 
     def changed(self, change: Changed) -> None:
-        """Note a committed change."""
+        """Record a committed change, so that the next `collect` includes it in the affected nodes' updates."""
         obj = change.obj
         if self._tables is not None:
             self._tables.proxy.note(change)

@@ -18,9 +18,9 @@ from pyswarm.specs import update_config
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 START_TIMEOUT = 60.0
-"""Seconds within which a successor must reach RUNNING."""
+"""Seconds within which the task that replaces a drained node's task must reach RUNNING."""
 CHECK_PERIOD = 1.0
-"""Seconds between checks on successors that are starting."""
+"""Seconds between checks on replacement tasks that are starting."""
 
 
 def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float) -> set[str]:

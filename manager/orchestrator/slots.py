@@ -35,7 +35,7 @@ from pyswarm.status.tasks import (
 from pyswarm.status.up_to_date import Matcher
 
 STOP_TIMEOUT = 60.0
-"""Seconds that a successor waits for its predecessor to stop, unless its grace period is longer."""
+"""Seconds that a replacement task waits for the old task to stop, unless the old task's stop grace period is longer."""
 GRACE_PERIOD = 10.0
 KILL_MARGIN = 10.0
 DEFAULT_MONITOR = 5.0

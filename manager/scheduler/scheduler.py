@@ -306,7 +306,7 @@ def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
 
 
 def _has_made_room(view: View, task: Task) -> bool:
-    """Return whether an update has stopped a task to make room for this one."""
+    """Return whether an update has stopped an old task to free the resources that this task needs."""
     return task.rollout == "replacing" and not any(running(t) and wanted(t) for t in view.tasks_of_slot(task))
 
 

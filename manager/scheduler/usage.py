@@ -273,7 +273,7 @@ class Usage:
         del self._order[place]
 
     def load(self, node_id: str) -> Load:
-        """Return the node's load."""
+        """Return the resources, ports and volumes that the tasks on the node have reserved."""
         return self._loads.get(node_id, NO_LOAD)
 
     def order(self) -> list[tuple[int, str]]:

@@ -64,7 +64,7 @@ class Renewals:
         self._thread.start()
 
     async def close(self) -> None:
-        """Stop renewing."""
+        """Stop renewing the lease."""
         self._over.set()
         await asyncio.to_thread(self._thread.join)
 

@@ -93,7 +93,7 @@ class NameStep:
 
 
 def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> list[NameStep]:
-    """Return the names that the changes take, keep or release, in the order of the changes.
+    """Return the unique object names that the changes take, keep or release, in the order of the changes.
 
     `renamed` has the stored names of objects that are known to be renamed; all others are assumed to keep theirs.
     Raises StaleWrite if two changes claim the same name."""

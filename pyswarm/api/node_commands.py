@@ -169,7 +169,7 @@ class PruneImages(NodeRequest[Pruned]):
     verb = "image.prune"
     all: bool = False
     before: float | None = None
-    """Only images created before this Unix time."""
+    """Prune only images created before this Unix time."""
     labels: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
     keep: tuple[str, ...] = ()
@@ -482,7 +482,7 @@ class SendVolume(NodeRequest[Nothing]):
     """If set, pause the volume's containers briefly to send a point-in-time copy even though it is in use. The value
     has the hook commands to run before and after the pause."""
     to: str = ""
-    """The receiving node."""
+    """The id of the receiving node."""
     at: str = ""
     """The address at which the receiving node listens. If it is unreachable, the chunks are returned to the caller
     instead."""
@@ -667,7 +667,7 @@ class ListBackups(NodeRequest[Sequence[Backup]]):
 class Verified(TypedDict):
     backup: Backup
     size: int
-    """Bytes restored."""
+    """The number of bytes that were restored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -731,7 +731,7 @@ class CallDocker(NodeRequest[Nothing]):
     method: str
     path: str
     body: str = ""
-    """JSON."""
+    """The request body as JSON."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -923,7 +923,7 @@ class TakePackage(NodeRequest[Nothing]):
     verb = "node.take"
     name: str
     digest: str
-    """SHA-256 in hexadecimal."""
+    """The package's SHA-256 digest in hexadecimal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -932,7 +932,7 @@ class Upgrade(NodeRequest[Nothing]):
 
     verb = "node.upgrade"
     packages: tuple[str, ...]
-    """The packages' names."""
+    """The names of the packages to install, as uploaded with `TakePackage`."""
     dry: bool = False
     """Only check whether the packages could be installed."""
     patience: float = 180.0

@@ -11,7 +11,7 @@ from pyswarm.transport.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogsRequest(Message):
     services: tuple[str, ...] = ()
-    """Service ids."""
+    """The ids of the services whose logs to send."""
     tasks: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
     follow: bool = False
@@ -50,7 +50,7 @@ class LogMessage(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExecStart(Message):
     task: str
-    """Task id."""
+    """The id of the task to run the command in."""
     argv: tuple[str, ...] = ()
     env: tuple[str, ...] = ()
     user: str = ""

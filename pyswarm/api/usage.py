@@ -11,7 +11,7 @@ from pyswarm.transport.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatsRequest(Message):
     tasks: tuple[str, ...] = ()
-    """Task ids; () means all."""
+    """The ids of the tasks whose stats to return; () means all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -72,7 +72,7 @@ def included(context: Path, ignore_file: Path | None, always: Collection[str] = 
 
 
 def included_names(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[str]:
-    """Like `included`, with paths relative to the context."""
+    """Yield the files and directories of a build context like `included`, but as paths relative to the context."""
     patterns = ignored_by(ignore_file.read_text(errors="surrogateescape").split("\n")) if ignore_file else []
     exceptions = any(exception for _, exception in patterns)
 

@@ -51,7 +51,7 @@ class Instruction:
 
     @property
     def arguments(self) -> str:
-        """The text after the flags."""
+        """Return the instruction's text after its flags."""
         return _split_flags(self.rest)[1]
 
     @property

@@ -62,7 +62,7 @@ class Challenge:
     """An authentication scheme that a server offers (RFC 9110, 11.6.1)."""
 
     scheme: str
-    """In lower case."""
+    """The name of the authentication scheme, in lower case."""
     parameters: Mapping[str, str]
 
 

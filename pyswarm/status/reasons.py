@@ -162,5 +162,5 @@ def node_status(status: NodeStatus) -> Reason | None:
 
 
 def with_node_reason(status: NodeStatus, new: Reason | None) -> NodeStatus:
-    """Set the reason for the node's state. It starts when the state did."""
+    """Return the node status with the reason for its state. The reason's start time is when that state began."""
     return replace(status, reason=started(new, None, status.since), message=_text(new))

@@ -36,7 +36,7 @@ class Wait:
     """The services to wait for, and for how long."""
 
     services: Sequence[str]
-    """Service ids."""
+    """The ids of the services to wait for."""
     timeout: float | None = None
     """Seconds; None waits until the services converge, fail, or stop making progress."""
     rolling_back: bool = False
