@@ -53,7 +53,7 @@ def test_unsupported_etcd_versions(version: tuple[int, int, int], reason: str) -
         ("3.5.16", (3, 5, 16), ""),
         ("3.5.26", (3, 6, 1), ""),
         ("3.6.1", (3, 6, 4), ""),
-        ("3.5.16", (3, 4, 23), "install 3.5 again"),
+        ("3.5.16", (3, 4, 23), "install etcd 3.5 again"),
         ("3.5.16", (3, 6, 1), "install 3.5.26 or a later 3.5 first"),
         ("3.4.23", (3, 6, 1), "install 3.5.26 or a later 3.5 first"),
         ("", (3, 6, 1), "install 3.5.26 or a later 3.5 first"),

@@ -87,7 +87,7 @@ def of_another(body: dict[str, Any], **changes: object) -> dict[str, Any]:
 BAD: dict[str, tuple[Answer, str]] = {
     "refused": (lambda ca, other, body: (200, failure("policy says no")), "policy says no"),
     "refused with a code": (lambda ca, other, body: (403, failure("who are you")), "who are you"),
-    "a code alone": (lambda ca, other, body: (500, b"oops"), "answered 500"),
+    "a code alone": (lambda ca, other, body: (500, b"oops"), "answered with HTTP status 500"),
     "not JSON": (lambda ca, other, body: (200, b"<html>"), "not in cfssl's format"),
     "JSON of another form": (lambda ca, other, body: (200, b"[1]"), "not in cfssl's format"),
     "not a certificate": (lambda ca, other, body: (200, success(b"hello")), "not a certificate"),

@@ -259,8 +259,8 @@ async def test_an_unreachable_node_gives_a_warning_instead_of_its_lines() -> Non
     assert [m.nanos for m in found if not m.warning] == [1]
     warnings = sorted(m.warning for m in found if m.warning)
     assert len(warnings) == 2
-    assert warnings[0] == "disk full"
-    assert "node n2 is not connected" in warnings[1]
+    assert warnings[1] == "disk full"
+    assert "node n2 is not connected" in warnings[0]
 
 
 async def test_logs_of_a_node_are_those_of_its_tasks() -> None:

@@ -132,9 +132,12 @@ def test_the_first_release_is_understood(verb: str) -> None:
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ({"task": 3}, "task.restart: task cannot be 3"),
+        ({"task": 3}, "task.restart: the argument task cannot be 3, which has the wrong type"),
         ({"task": ""}, "task.restart: the command needs the argument 'task'"),
-        ({"task": "x", "timeout": "soon"}, "task.restart: timeout cannot be 'soon'"),
+        (
+            {"task": "x", "timeout": "soon"},
+            "task.restart: the argument timeout cannot be 'soon', which has the wrong type",
+        ),
     ],
 )
 def test_invalid_arguments_are_reported(arguments: object, words: str) -> None:

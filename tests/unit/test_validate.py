@@ -138,7 +138,7 @@ BAD: list[tuple[ServiceSpec, str]] = [
     (replace(JOB, rollback=UpdateConfig()), "rollback_config: jobs cannot be rolled back"),
     (replace(GOOD, mode=JOB.mode), r"restart_policy\.condition: a job runs to completion"),
     (replace(JOB, mode=ServiceMode(kind="replicated-job", max_concurrent=-1)), "max_concurrent"),
-    (replace(GOOD, autoscale=Autoscale(min=5, max=2)), "autoscale: min"),
+    (replace(GOOD, autoscale=Autoscale(min=5, max=2)), "autoscale: `min`"),
     (replace(GOOD, autoscale=Autoscale(cpu=0.5)), "autoscale: a percentage of cpus needs"),
     (replace(GOOD, autoscale=Autoscale(memory=0.5)), "autoscale: a percentage of memory needs"),
     (
