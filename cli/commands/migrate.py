@@ -10,6 +10,7 @@ import click
 
 from cli.app import current_app, warn
 from cli.parsing.parameters import DURATION
+from cli.ssh.remote_command import on_selected_machine
 
 
 @click.command()
@@ -47,6 +48,7 @@ from cli.parsing.parameters import DURATION
     metavar="[NODE=]PATH",
     help="Path of Docker's socket on all machines, or on one named node.  [default: /var/run/docker.sock]",
 )
+@on_selected_machine
 def migrate(
     stacks: tuple[str, ...],
     apply: bool,
@@ -61,7 +63,7 @@ def migrate(
     """Move Swarm stacks and Compose projects from Docker to pyswarm, on the same machines.
 
     Without --apply or --back, this only prints the plan and writes Compose files. Run it as root on a Swarm manager, or
-    on the machine that runs the Compose projects. Docker's volumes are never deleted."""
+    on the machine that runs the Compose projects; -H ssh://HOST runs it there. Docker's volumes are never deleted."""
     import asyncio
 
     from cli.migration.inventory import DEFAULT_SOCKET

@@ -42,13 +42,15 @@ PROBATION = 5.0
 
 
 class _Pair(TypedDict):
+    """The arguments that name a Docker volume and its pyswarm counterpart in a node command."""
+
     socket: str
     name: str
     docker_name: str
 
 
 class _FirstHealthy:
-    """Notes since when all services have been converged."""
+    """A view for `converged` that prints nothing, and records the time since which all services have been healthy."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -63,6 +65,8 @@ class _FirstHealthy:
 
 
 class Cutover:
+    """Carries out the migration of one group, or reverses it, and records each phase in the journal."""
+
     def __init__(
         self, client: Client, journal: Journal, record: Record, clock: Clock, say: Callable[[str], None]
     ) -> None:
@@ -169,6 +173,7 @@ class Cutover:
     async def _copy_in(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> None:
+        """Run one pass of a copy from Docker. It copies only the changes after the pass `since`, if that is given."""
         await self._ask(
             volume, ask.ImportDockerVolume(**self._pair(volume), number=number, since=since, final=final)
         )
@@ -180,13 +185,15 @@ class Cutover:
                 await self._ask(volume, ask.DiscardVolume(name=volume.name))
 
     async def _settle(self) -> None:
-        """Swap the copies into place, and make their nodes the volumes' homes."""
+        """Turn the finished copies into pyswarm's volumes, each with the node of its data as its home node."""
         known = {each.spec.name: each for each in await self._client.volumes()}
 
         async def settle(volume: VolumeCopy) -> None:
             labels = {ANONYMOUS: ""} if volume.anonymous else dict(known[volume.name].spec.labels)
             if kept := (await self._ask(volume, ask.SettleVolume(name=volume.name, labels=labels)))["kept"]:
-                self._say(f"What pyswarm had in {volume.name} on {volume.node} is kept as the volume {kept}")
+                self._say(
+                    f"The previous data of pyswarm's volume {volume.name} on {volume.node} is kept as {kept}"
+                )
             if not (volume.anonymous or volume.per_node):
                 await self._client.bind(known[volume.name], self._record.engine(volume.node).node_id)
 
@@ -221,7 +228,9 @@ class Cutover:
             except PyswarmError as error:
                 if self._record.phase != Phase.RETURNING:
                     raise
-                self._say(f"warning: the changes cannot be carried back: {str(error).splitlines()[0]}")
+                self._say(
+                    f"warning: the data written in pyswarm cannot be copied back: {str(error).splitlines()[0]}"
+                )
                 await self.go_back(carry=False)
         except (PyswarmError, OSError) as error:
             return Unavailable(
@@ -234,8 +243,8 @@ class Cutover:
     # ---------------------------------------------------------------------------------- back to Docker
 
     async def go_back(self, *, carry: bool, urgent: bool = False) -> None:
-        """Let Docker run the group again, from whichever phase it is in. With `carry`, Docker gets what was written in
-        pyswarm. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
+        """Let Docker run the group again, from whichever phase it is in. With `carry`, the data written in pyswarm is
+        copied back. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
         copied: Sequence[VolumeCopy] = ()
         if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
             if not self._record.suffix:
@@ -256,7 +265,7 @@ class Cutover:
         self._say(f"Docker runs {self._names} again")
 
     async def _prepare_return(self, *, carry: bool) -> Sequence[VolumeCopy]:
-        """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those."""
+        """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those volumes."""
         try:
             removed, restarted = await self._docker.survey()
             if removed:
@@ -268,8 +277,8 @@ class Cutover:
                 return ()
             if restarted:
                 raise Conflict(
-                    f"Docker runs {', '.join(restarted)} again, so both sides may have new data: stop that to carry "
-                    "pyswarm's data back, or add --discard-changes to keep Docker's"
+                    f"Docker runs {', '.join(restarted)} again, so both sides may have new data: stop it in Docker "
+                    "to copy pyswarm's data back, or add --discard-changes to keep Docker's"
                 )
             await self._check_homes()
             changed = await self._changed()
@@ -309,7 +318,7 @@ class Cutover:
                 home = (await self._client.get(Volume, volume.name)).node_id
             except NotFound:
                 raise Conflict(
-                    f"volume {volume.name} was removed, so its changes cannot be carried back"
+                    f"volume {volume.name} was removed, so its changes cannot be copied back"
                 ) from None
             if home not in ("", self._record.engine(volume.node).node_id):
                 host = (await self._client.get(Node, home)).description.hostname
@@ -328,6 +337,7 @@ class Cutover:
     async def _copy_out(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> Spare:
+        """Like `_copy_in`, from pyswarm into a spare Docker volume."""
         name = volume.docker_name + self._record.suffix
         asked = ask.ExportDockerVolume(
             **self._pair(volume), spare=name, number=number, since=since, final=final
@@ -343,7 +353,7 @@ class Cutover:
         )
 
     async def _report_new_volumes(self) -> None:
-        """Name the volumes with data that Docker has no place for, such as those that a later deploy has added."""
+        """Warn of volumes that have no counterpart in Docker, such as those that a later deploy has added."""
         tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
         hosts = {each.node_id: each.name for each in self._record.engines}
         elsewhere = {
@@ -361,6 +371,7 @@ class Cutover:
             )
 
     async def _report_discarded(self) -> None:
+        """Warn of the volumes whose changes Docker will not get."""
         for volume in self._volumes:
             try:
                 if not await self._changed([volume]):
@@ -406,7 +417,7 @@ def _label(stack: Stack) -> list[tuple[str, str]]:
 
 
 def _essence(group: Group) -> object:
-    """Return what must not change between planning and stopping, because the copies or the way back depend on it."""
+    """Return the parts of a plan that must not change during the copy, because the copies or `--back` rely on them."""
     return [
         (
             (stack.services, stack.volumes, stack.held, stack.blockers, stack.compose_file),

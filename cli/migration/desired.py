@@ -1,23 +1,21 @@
-"""The objects that a planned stack becomes in pyswarm."""
+"""Converts a planned stack to pyswarm's specs, and finds the nodes on which its services can run."""
 
 from __future__ import annotations
 
 import base64
-import os
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 
-from cli.migration import project_plan, swarm_file
+from cli.migration import project_file, project_plan, swarm_file
 from cli.migration.inventory import Inventory
 from cli.migration.plan import Stack
 from compose import deployment
 from compose.convert import StackSpecs
 from compose.errors import ComposeErrors
-from compose.load import load_project
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.specs import ConfigSpec, Driver, NetworkSpec, ServiceSpec, VolumeSpec
+from pyswarm.remote.dockerd import Json
+from pyswarm.specs import ConfigSpec, Driver, IpamPool, NetworkSpec, ServiceSpec, VolumeSpec
 from pyswarm.validation.constraints import node_matches
 
 
@@ -26,37 +24,28 @@ def specs_of(stack: Stack, node_id: str) -> StackSpecs:
     try:
         if stack.kind == "project":
             return project_plan.specs_of(stack, node_id)
-        project = load_project(
-            ["-"],
-            project_name="stack",
-            env_files=[Path(os.devnull)],
-            environ={},
-            stdin=lambda: stack.compose_file,
-        )
-        return deployment.specs_of(project, stack.name)
+        return deployment.specs_of(project_plan.load_generated(stack.compose_file, "stack"), stack.name)
     except ComposeErrors as errors:
         raise Invalid(str(errors)) from None
 
 
 def external_networks(stack: Stack, specs: StackSpecs) -> list[NetworkSpec]:
     """Return the networks that the stack uses and does not define."""
-    return [
-        NetworkSpec(
-            name=found["Name"],
-            labels=swarm_file.own_labels(found),
-            driver=Driver(
-                name="overlay",
-                options=swarm_file.network(found).get("driver_opts", {})
-                if found["Driver"] == "overlay"
-                else {},
-            ),
-            internal=bool(found.get("Internal")),
-            attachable=bool(found.get("Attachable")) or found["Driver"] != "overlay",
-            enable_ipv6=bool(found.get("EnableIPv6")),
-        )
-        for found in stack.networks
-        if found["Name"] in specs.external_networks
-    ]
+    return [_network(found) for found in stack.networks if found["Name"] in specs.external_networks]
+
+
+def _network(found: Json) -> NetworkSpec:
+    overlay = found["Driver"] == "overlay"
+    entry = swarm_file.network(found) if overlay else project_file.network(found)
+    return NetworkSpec(
+        name=found["Name"],
+        labels=swarm_file.own_labels(found),
+        driver=Driver(name=entry.get("driver", "overlay"), options=entry.get("driver_opts", {})),
+        internal=bool(found.get("Internal")),
+        attachable=bool(found.get("Attachable")) or not overlay,
+        enable_ipv6=bool(found.get("EnableIPv6")),
+        ipam=tuple(IpamPool(**each) for each in entry.get("ipam", {}).get("config", ())),
+    )
 
 
 def external_volumes(stack: Stack, specs: StackSpecs) -> list[VolumeSpec]:
@@ -94,7 +83,7 @@ def with_swarm_labels(nodes: Sequence[Node], inventory: Inventory) -> list[Node]
 
 
 def homes(stack: Stack, service: ServiceSpec) -> set[str]:
-    """Return the nodes to whose volumes a service is bound."""
+    """Return the names of the nodes that have a service's volumes, and on which it must therefore run."""
     mounted = {each.source for each in service.task.container.mounts}
     found = {each.node for each in stack.volumes if each.name in mounted and not each.per_node}
     return found if service.mode.kind == "replicated" else set()

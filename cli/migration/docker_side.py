@@ -62,6 +62,8 @@ def start_order(stack: Stack) -> list[list[Json]]:
 
 
 class DockerSide:
+    """Docker's services and containers of one group."""
+
     def __init__(self, client: Client, record: Record) -> None:
         self._client = client
         self._record = record
@@ -143,7 +145,7 @@ class DockerSide:
                 await for_all(batch, self._start)
 
     async def until_serving(self) -> None:
-        """Wait until Docker runs everything again. Raises Unavailable with what it does not run."""
+        """Wait until Docker runs everything again. Raises Unavailable with the names of the missing ones."""
 
         async def missing() -> list[str]:
             found = await self._not_healthy(

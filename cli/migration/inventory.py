@@ -52,12 +52,12 @@ class Engine:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Machine:
-    """What one Docker daemon has."""
+    """One Docker daemon with its containers and volumes."""
 
     engine: Engine
     info: Json
     containers: Sequence[Json] = ()
-    """Their summaries, including stopped ones."""
+    """As `GET /containers/json` lists them, including stopped ones."""
     volumes: Mapping[str, Json] = field(default_factory=dict[str, Json])
     """By name."""
 
@@ -70,7 +70,7 @@ class Inventory:
     """This machine comes first."""
     networks: Sequence[Json] = ()
     details: Mapping[str, Json] = field(default_factory=dict[str, Json])
-    """The inspections of the Compose containers on this machine and of their images, by id."""
+    """The Compose containers on this machine and their images, as `docker inspect` shows them, by id."""
     nodes: Sequence[Json] = ()
     services: Sequence[Json] = ()
     tasks: Sequence[Json] = ()
@@ -84,7 +84,7 @@ class Inventory:
         return next((each for each in self.machines if each.engine.swarm_id == swarm_id), None)
 
     def hostname(self, swarm_id: str) -> str:
-        """Return the name by which plans call a Swarm node."""
+        """Return a Swarm node's name in the plan: its host name in pyswarm, or else in Swarm."""
         if machine := self.machine(swarm_id):
             return machine.engine.name
         return next((n["Description"]["Hostname"] for n in self.nodes if n["ID"] == swarm_id), swarm_id)
@@ -92,7 +92,7 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """What the pyswarm cluster already has. It is empty if there is no cluster yet."""
+    """The existing objects of the pyswarm cluster. There are none if it does not exist yet."""
 
     nodes: Sequence[Node] = ()
     services: Sequence[Service] = ()
@@ -112,7 +112,7 @@ async def read_target(client: Client | None) -> Target:
 
 
 async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
-    """Read Docker. `sockets` has its socket by node name, and under "" that of this machine and all others."""
+    """Read Docker. `sockets` has Docker's socket by node name; the one under "" is the default."""
     local = Engine(name="", socket=sockets[""], local=True)
     try:
         info = await _info(client, local)
@@ -192,7 +192,10 @@ async def _machine(client: Client | None, engine: Engine, info: Json) -> Machine
     return Machine(
         engine=engine,
         info=info,
-        containers=[{**each, "Labels": each.get("Labels") or {}} for each in containers],
+        containers=[
+            {**each, "Labels": each.get("Labels") or {}, "Mounts": each.get("Mounts") or []}
+            for each in containers
+        ],
         volumes={each["Name"]: each for each in volumes},
     )
 

@@ -1,6 +1,7 @@
-"""Records how far the migration of each group has come, so that another run can continue or reverse it.
+"""Records the progress of each group's migration, so that another run can continue or reverse it.
 
-A phase is written before its first step, and every step can be repeated. The phase says whose data is current."""
+A phase is written before its first step, and every step can be repeated. The phase says whether Docker or
+pyswarm has the current data."""
 
 from __future__ import annotations
 
@@ -35,23 +36,26 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Spare:
-    """A complete copy of a pyswarm volume in Docker."""
+    """A new Docker volume with a complete copy of a pyswarm volume. `--back` swaps it with the original."""
 
     volume: VolumeCopy
     name: str
     inode: int
+    """The inode of its data directory, which shows whether the swap has already happened."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
+    """The plan and the progress of one group."""
+
     group: Group
     engines: tuple[Engine, ...]
-    """This machine's comes first."""
+    """The Docker daemons of all machines, this machine's first."""
     phase: Phase
     images: Mapping[str, str] = field(default_factory=dict[str, str])
     """The image of each service, pinned to the digest that it has in pyswarm."""
     suffix: str = ""
-    """The end of the spare volumes' names."""
+    """Appended to a Docker volume's name to name its spare."""
     spares: tuple[Spare, ...] = ()
 
     def engine(self, name: str) -> Engine:
@@ -96,7 +100,7 @@ class Journal:
 
     @contextmanager
     def locked(self) -> Generator[None]:
-        """Keep other runs out. Raises Conflict if one is active."""
+        """Lock the journal. Raises Conflict if another `pyswarm migrate` holds the lock."""
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         with (self._directory / "lock").open("w") as lock:
             try:

@@ -1,4 +1,4 @@
-"""The plan of a migration. It is stored in the journal, and therefore holds no secret's value."""
+"""The data classes of a migration plan. A plan is stored in the journal, so it must not hold the value of a secret."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from pyswarm.remote.dockerd import Json
+from pyswarm.validation import lan_networks
 
 MIGRATED_LABEL = "pyswarm.migrated"
 """Marks a Swarm service that the migration has stopped. On a pyswarm secret, it holds the id of Swarm's secret."""
@@ -17,7 +18,7 @@ _ANONYMOUS_NAME = re.compile(r"[0-9a-f]{64}")
 
 
 def is_anonymous(volume: str) -> bool:
-    """Return whether Docker generated this volume name. Before 23.0, no label says so."""
+    """Return whether Docker generated this volume name. Before Docker 23.0, anonymous volumes have no label."""
     return bool(_ANONYMOUS_NAME.fullmatch(volume))
 
 
@@ -28,16 +29,23 @@ def anonymous_mounts(container: Json) -> list[Json]:
 
 
 def needs_plugin(volume: str, driver: str) -> str:
-    """Return the blocker for a volume that is not of the local driver."""
+    """Return the message that blocks a stack because a volume's driver is not `local`."""
     return (
         f"volume {volume} needs the plugin {driver}, and pyswarm has no volume plugins: move its data to a local or "
         "NFS volume"
     )
 
 
-def first_check(healthcheck: Json) -> float:
-    """Return the seconds until a container's first health check; 0 if it has none."""
-    if not healthcheck or (healthcheck.get("Test") or ["NONE"]) == ["NONE"]:
+def is_on_lan(network: Json) -> bool:
+    """Return whether a network gives its containers addresses of the machine's own LAN (macvlan or ipvlan)."""
+    return network["Driver"] in lan_networks.MODES
+
+
+def first_check(healthcheck: Json, *, in_image: bool = False) -> float:
+    """Return the seconds until a container's first health check; 0 if it has none. `in_image` says that the image has
+    a check, which applies unless `healthcheck` has its own test."""
+    healthcheck = healthcheck or {}
+    if healthcheck.get("Test") == ["NONE"] or not (healthcheck.get("Test") or in_image):
         return 0.0
     if healthcheck.get("StartPeriod"):
         return (healthcheck.get("StartInterval") or 5e9) / 1e9
@@ -52,7 +60,7 @@ class VolumeCopy:
     docker_name: str
     node: str
     per_node: bool = False
-    """Whether other machines have their own data under this name, so that the volume gets no home node."""
+    """Whether other machines have their own data under this name. Such a volume is not tied to one node."""
     anonymous: bool = False
     """Whether it is an anonymous volume in pyswarm too, as those of a Compose project are."""
 
@@ -94,7 +102,7 @@ class SwarmService:
     name: str
     """Its name in pyswarm."""
     spec: Json
-    """The spec with which Swarm runs it again: on the same ports, and with the same data."""
+    """The Swarm spec that `--back` restores. It names the ports that Swarm chose, and the nodes that have the data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,7 +111,7 @@ class HeldVolumes:
 
     node: str
     container: str
-    """The name for a container that is never started, and whose mounts keep the volumes in use."""
+    """The name of the placeholder container. It is never started, but its mounts keep the volumes in use."""
     image: str
     volumes: tuple[str, ...]
 
@@ -118,11 +126,11 @@ class Stack:
     """The text of the generated file; "" for a project whose own files are used."""
     services: tuple[SwarmService, ...] = ()
     containers: tuple[Json, ...] = ()
-    """The inspections of a project's containers, sorted by service and number."""
+    """A project's containers as `docker inspect` shows them, sorted by number and name."""
     networks: tuple[Json, ...] = ()
     volumes: tuple[VolumeCopy, ...] = ()
     docker_volumes: tuple[Json, ...] = ()
-    """A project's named volumes, including those whose content is elsewhere."""
+    """A project's named volumes, including those that are not copied, such as NFS volumes."""
     held: tuple[HeldVolumes, ...] = ()
     images: Mapping[str, Image] = field(default_factory=dict[str, Image])
     """By the service's name in pyswarm."""
@@ -130,11 +138,11 @@ class Stack:
     configs: tuple[Json, ...] = ()
     ports: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
-    """What changes, or is not carried over."""
+    """Messages about what changes or is not migrated."""
     blockers: tuple[str, ...] = ()
-    """Why it cannot be migrated yet, each with the fix."""
+    """The reasons why it cannot be migrated yet, each with its fix."""
     health_delay: float = 0.0
-    """Seconds until the slowest first health check."""
+    """The seconds that its services wait for their first health checks when they start."""
     stop_grace: float = 10.0
     """Seconds that the slowest container may take to stop."""
 

@@ -12,7 +12,7 @@ import networkx
 from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
 from cli.migration import desired
 from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL, Inventory, Target, is_manager
-from cli.migration.plan import MIGRATED_LABEL, Group, Stack, copies
+from cli.migration.plan import MIGRATED_LABEL, Group, Stack, copies, is_on_lan
 from cli.migration.project_plan import is_running, plan_project
 from cli.migration.swarm_plan import is_job, plan_stack
 from compose.deployment import request_of
@@ -30,7 +30,7 @@ def plan(
     inventory: Inventory, target: Target, chosen: Mapping[str, str], moved: Collection[str] = ()
 ) -> list[Group]:
     """Return the groups in the order in which they are migrated. `chosen` has the node that the user chose for a
-    volume, and `moved` the stacks that have a journal."""
+    volume, and `moved` the names of the stacks that are already migrated."""
     stacks = [each for each in _stacks(inventory, target, chosen) if each.name not in moved]
     graph: networkx.Graph[int | tuple[str, ...]] = networkx.Graph()
     for number, stack in enumerate(stacks):
@@ -69,7 +69,7 @@ def _stacks(inventory: Inventory, target: Target, chosen: Mapping[str, str]) -> 
 
 
 def _projects(inventory: Inventory) -> dict[str, list[Json]]:
-    """Return the inspections of each project's containers, without those of `docker compose run`."""
+    """Return each project's containers as `docker inspect` shows them, without those of `docker compose run`."""
     projects: dict[str, list[Json]] = {}
     for summary in inventory.machines[0].containers:
         labels = summary["Labels"]
@@ -103,15 +103,15 @@ def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -
         title = f"container {container['Names'][0].lstrip('/')} on {name}"
         used = {each.get("Name") for each in container["Mounts"] if each["RW"]}
         blockers += [
-            f"{title} is not part of it, and writes to the volume {each.docker_name}: stop it"
+            f"{title} is not being migrated, and writes to the volume {each.docker_name}: stop it"
             for each in stack.volumes
             if each.node == name and each.docker_name in used
         ]
         attached = (container.get("NetworkSettings") or {}).get("Networks") or {}
         notes += [
-            f"{title} stays in Docker, and will no longer reach it through the network {each['Name']}"
+            f"{title} stays in Docker, and will no longer reach {stack.name} through the network {each['Name']}"
             for each in stack.networks
-            if each["Name"] in attached
+            if each["Name"] in attached and not is_on_lan(each)
         ]
     for machine in inventory.machines:
         options = machine.info.get("SecurityOptions") or ()
@@ -159,7 +159,7 @@ def _outsiders(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]
 
 
 def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
-    """Yield the blockers for what pyswarm already runs under the same names."""
+    """Yield a blocker for each stack, service or volume name that is already in use in pyswarm."""
     volumes = {each.name for each in stack.volumes}
     for service in (each.spec for each in target.services):
         if service.labels.get(STACK_LABEL) == stack.name:
@@ -199,7 +199,7 @@ async def validated(client: Client, group: Group, inventory: Inventory) -> Group
 
 
 def left_behind(inventory: Inventory, groups: Sequence[Group]) -> list[str]:
-    """Describe what Docker has and none of the planned or migrated groups takes along."""
+    """List the containers, projects, jobs, secrets and configs that stay in Docker, because no group includes them."""
     stacks = [stack for group in groups for stack in group]
     local, found = inventory.machines[0], list[str]()
     if local.engine.swarm_id and not is_manager(local.info):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from cli.migration import swarm_file
-from cli.migration.plan import is_anonymous
+from cli.migration.plan import is_anonymous, is_on_lan
 from cli.migration.swarm_file import Entry, present
 from pyswarm.remote.dockerd import Json
 
@@ -47,9 +47,9 @@ _HOST_CONFIG = {
 """The attributes that have the same value as a field of the container's `Config` or `HostConfig`."""
 _CONVERTED = {
     *("Binds", "Mounts", "VolumesFrom", "Tmpfs", "PortBindings", "NetworkMode", "RestartPolicy", "LogConfig"),
-    *("Ulimits", "Devices", "NanoCpus", "ShmSize", "PidMode", "IpcMode", *_HOST_CONFIG.values()),
+    *("Ulimits", "Devices", "NanoCpus", "ShmSize", "PidMode", "IpcMode", "Runtime", *_HOST_CONFIG.values()),
 }
-_SET_BY_DOCKER = {"ConsoleSize", "CgroupnsMode", "Runtime", "MaskedPaths", "ReadonlyPaths"}
+_SET_BY_DOCKER = {"ConsoleSize", "CgroupnsMode", "MaskedPaths", "ReadonlyPaths"}
 _DEFAULT_SHM = 64 << 20
 
 
@@ -59,13 +59,44 @@ def dependencies(container: Json) -> dict[str, str]:
     return {parts[0]: parts[1] if parts[1:] else "service_started" for parts in entries if parts[0]}
 
 
-def not_converted(container: Json) -> list[str]:
-    """Return the names of the settings that the file lacks."""
+def not_converted(container: Json, networks: Mapping[str, Json]) -> list[str]:
+    """Return the names of the container's settings that the generated file lacks."""
+    handled = _CONVERTED | _SET_BY_DOCKER
     return [
-        key
-        for key, value in container["HostConfig"].items()
-        if value and key not in _CONVERTED | _SET_BY_DOCKER
+        *(key for key, value in container["HostConfig"].items() if value and key not in handled),
+        # Their subnet cannot be reused, because Docker's stopped network still has it.
+        *(
+            f"its static IP address in {name}"
+            for name, endpoint in container["NetworkSettings"]["Networks"].items()
+            if _static_addresses(endpoint) and name in networks and not is_on_lan(networks[name])
+        ),
     ]
+
+
+def _static_addresses(endpoint: Json) -> Entry:
+    wanted = endpoint.get("IPAMConfig") or {}
+    return present(ipv4_address=wanted.get("IPv4Address"), ipv6_address=wanted.get("IPv6Address"))
+
+
+def network(found: Json) -> Entry:
+    """Return the definition of a network. Only a LAN network keeps its driver and subnets; others become overlays."""
+    if not is_on_lan(found):
+        return present(internal=found.get("Internal"), enable_ipv6=found.get("EnableIPv6"))
+    pools = [
+        present(
+            subnet=each.get("Subnet"),
+            ip_range=each.get("IPRange"),
+            gateway=each.get("Gateway"),
+            aux_addresses=each.get("AuxiliaryAddresses"),
+        )
+        for each in found["IPAM"].get("Config") or ()
+    ]
+    return present(
+        driver=found["Driver"],
+        driver_opts=found.get("Options"),
+        enable_ipv6=found.get("EnableIPv6"),
+        ipam={"config": pools},
+    )
 
 
 def generate(
@@ -78,15 +109,14 @@ def generate(
     """Return the file's text. `services` has each service's containers, and `details` their images by id."""
     owners = {each["Id"]: key for key, containers in services.items() for each in containers}
     entries = {
-        key: _service(name, key, containers[0], details.get(containers[0]["Image"], {}), owners)
+        key: _service(name, key, containers[0], details.get(containers[0]["Image"], {}), owners, networks)
         for key, containers in services.items()
     }
     document = present(
         name=name,
         services=entries,
         networks={
-            _key(name, key): _object(name, key, found, internal=found.get("Internal"))
-            for key, found in networks.items()
+            _key(name, key): _object(name, key, found, **network(found)) for key, found in networks.items()
         },
         volumes={
             _key(name, key): _object(name, key, found, driver_opts=found.get("Options"))
@@ -105,12 +135,22 @@ def _key(project: str, name: str) -> str:
 
 
 def _object(project: str, name: str, found: Json, **settings: object) -> Entry:
+    """Return the definition of a network or volume. It is external unless the project created it."""
     if (found.get("Labels") or {}).get("com.docker.compose.project") != project:
         return {"name": name, "external": True}
     return present(name=name if name != f"{project}_{_key(project, name)}" else None, **settings)
 
 
-def _service(project: str, key: str, container: Json, image: Json, owners: Mapping[str, str]) -> Entry:
+def _service(
+    project: str,
+    key: str,
+    container: Json,
+    image: Json,
+    owners: Mapping[str, str],
+    networks: Mapping[str, Json],
+) -> Entry:
+    """Return a service without the settings that it inherits from its image. `owners` has the service of each
+    container, by id."""
     config, host, base = container["Config"], container["HostConfig"], image.get("Config") or {}
     own = {field: value for field, value in config.items() if value != base.get(field)}
     variables = (
@@ -145,7 +185,7 @@ def _service(project: str, key: str, container: Json, image: Json, owners: Mappi
         tmpfs=[
             f"{path}:{options}" if options else path for path, options in (host.get("Tmpfs") or {}).items()
         ],
-        **_networks(project, key, container, owners),
+        **_networks(project, key, container, owners, networks),
         depends_on={
             service: {"condition": condition}
             for service, condition in dependencies(container).items()
@@ -156,6 +196,7 @@ def _service(project: str, key: str, container: Json, image: Json, owners: Mappi
         **{attribute: host.get(field) for attribute, field in _HOST_CONFIG.items()},
         cpus=host.get("NanoCpus", 0) / 1e9,
         shm_size=None if host.get("ShmSize") == _DEFAULT_SHM else host.get("ShmSize"),
+        runtime=None if host.get("Runtime") == "runc" else host.get("Runtime"),
         pid=_shared(host.get("PidMode") or "", owners),
         ipc=None if host.get("IpcMode") == "private" else _shared(host.get("IpcMode") or "", owners),
         devices=[
@@ -175,7 +216,7 @@ def _is_id(hostname: str, owners: Mapping[str, str]) -> bool:
 
 
 def _shared(mode: str, owners: Mapping[str, str]) -> str:
-    """Name the service instead of the container whose namespace is shared."""
+    """Convert a `container:ID` namespace mode to `service:NAME`, if the container belongs to the project."""
     owner = owners.get(mode.removeprefix("container:"))
     return f"service:{owner}" if owner else mode
 
@@ -196,14 +237,17 @@ def _mount(project: str, mount: Json, host: Json) -> str | Entry:
     return swarm_file.mount(spec, source)
 
 
-def _networks(project: str, key: str, container: Json, owners: Mapping[str, str]) -> Entry:
+def _networks(
+    project: str, key: str, container: Json, owners: Mapping[str, str], networks: Mapping[str, Json]
+) -> Entry:
     mode = container["HostConfig"]["NetworkMode"]
     if mode in ("host", "none", "bridge") or mode.startswith("container:"):
         return {"network_mode": _shared(mode, owners)}
     automatic = (key, container["Name"].lstrip("/"), container["Id"][:12])
     attached = {
         _key(project, name): present(
-            aliases=[each for each in found.get("Aliases") or () if each not in automatic]
+            aliases=[each for each in found.get("Aliases") or () if each not in automatic],
+            **(_static_addresses(found) if name in networks and is_on_lan(networks[name]) else {}),
         )
         for name, found in container["NetworkSettings"]["Networks"].items()
     }

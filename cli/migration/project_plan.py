@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import graphlib
 import os
 import posixpath
 from collections.abc import Mapping, Sequence
@@ -19,6 +20,7 @@ from cli.migration.plan import (
     anonymous_mounts,
     first_check,
     is_anonymous,
+    is_on_lan,
     needs_plugin,
 )
 from compose.convert import StackSpecs, convert_stack
@@ -34,6 +36,8 @@ from pyswarm.status import docker_socket
 
 ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
 NUMBER_LABEL = "com.docker.compose.container-number"
+_OWN_LABELS = ("com.docker.", "pyswarm.")
+"""The prefixes of the labels that Docker or pyswarm add to a container."""
 
 
 def is_running(container: Json) -> bool:
@@ -49,8 +53,15 @@ def by_service(containers: Sequence[Json]) -> dict[str, list[Json]]:
 
 
 def files_of(stack: Stack) -> list[str]:
-    """Return the files with which the project's newest container was created."""
-    return [each for each in _newest_labels(stack).get(local.FILES_LABEL, "").split(",") if each]
+    """Return the Compose files with which the project's newest container was created."""
+    return _paths(stack, local.FILES_LABEL)
+
+
+def _paths(stack: Stack, label: str) -> list[str]:
+    """Return the paths in a label. Compose v1 records them relative to the project's directory."""
+    labels = _newest_labels(stack)
+    directory = labels.get(local.DIRECTORY_LABEL, "")
+    return [posixpath.join(directory, each) for each in labels.get(label, "").split(",") if each]
 
 
 def _newest_labels(stack: Stack) -> Mapping[str, str]:
@@ -58,7 +69,7 @@ def _newest_labels(stack: Stack) -> Mapping[str, str]:
 
 
 def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) -> Stack:
-    """Plan the migration of the project with these containers (their inspections) on this machine."""
+    """Plan the migration of the project with these containers, as `docker inspect` shows them, on this machine."""
     machine = inventory.machines[0]
     containers = sorted(
         containers, key=lambda c: (int(c["Config"]["Labels"].get(NUMBER_LABEL, 0)), c["Name"])
@@ -95,7 +106,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
             for address, port, target in _bound(each)
         ),
         blockers=_blockers(running, volumes),
-        health_delay=max(first_check(each["Config"].get("Healthcheck")) for each in running),
+        health_delay=_health_delay(by_service(running)),
         stop_grace=max(float(each["Config"].get("StopTimeout", 10)) for each in running),
     )
     notes = [
@@ -113,9 +124,25 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
         stack = replace(stack, compose_file=text)
         notes.append(f"its Compose file is generated from its containers, because {reason}")
         for key, (first, *_) in services.items():
-            if missing := project_file.not_converted(first):
+            if missing := project_file.not_converted(first, networks):
                 notes.append(f"service {key} loses these settings: {', '.join(missing)}")
     return replace(stack, notes=tuple(notes))
+
+
+def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
+    """Return the seconds until all services have had their first health check. Along `depends_on`, they add up."""
+    needs = {name: project_file.dependencies(each[0]) for name, each in services.items()}
+    started: dict[str, float] = {}
+    healthy: dict[str, float] = {}
+    for name in graphlib.TopologicalSorter(needs).static_order():
+        if name in services:
+            waits = (
+                (healthy if condition == "service_healthy" else started).get(other, 0.0)
+                for other, condition in needs[name].items()
+            )
+            started[name] = max(waits, default=0.0)
+            healthy[name] = started[name] + first_check(services[name][0]["Config"].get("Healthcheck"))
+    return max(healthy.values())
 
 
 def _blockers(running: Sequence[Json], volumes: Mapping[str, Json]) -> tuple[str, ...]:
@@ -133,11 +160,16 @@ def _blockers(running: Sequence[Json], volumes: Mapping[str, Json]) -> tuple[str
 def _bound(container: Json) -> list[tuple[str, int, str]]:
     """Return the address, the port and the target (`80/tcp`) of each port that a container has published."""
     found = (
-        ("" if each["HostIp"] in ("0.0.0.0", "::") else each["HostIp"], int(each["HostPort"]), target)
+        (_address(each["HostIp"]), int(each["HostPort"]), target)
         for target, bindings in (container["NetworkSettings"].get("Ports") or {}).items()
         for each in bindings or ()
     )
     return list(dict.fromkeys(found))
+
+
+def _address(host_ip: str) -> str:
+    """Return the address at which a port is published; "" for all addresses."""
+    return "" if host_ip in ("0.0.0.0", "::") else host_ip
 
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
@@ -158,23 +190,23 @@ def _anonymous_copies(containers: Sequence[Json], host: str) -> list[VolumeCopy]
 # ---------------------------------------------------------------------------------------------- the project's files
 
 
+def load_generated(text: str, name: str) -> Project:
+    """Load a generated Compose file, which takes nothing from the environment. Raises ComposeErrors."""
+    return load_project(
+        ["-"], project_name=name, env_files=[Path(os.devnull)], environ={}, stdin=lambda: text
+    )
+
+
 def _load(stack: Stack) -> tuple[Project, StackSpecs]:
     """Load the services that have containers. Raises ComposeErrors."""
-    labels = _newest_labels(stack)
     if stack.compose_file:
-        project = load_project(
-            ["-"],
-            project_name=stack.name,
-            env_files=[Path(os.devnull)],
-            environ={},
-            stdin=lambda: stack.compose_file,
-        )
+        project = load_generated(stack.compose_file, stack.name)
     else:
         project = load_project(
             files_of(stack),
-            project_directory=Path(labels[local.DIRECTORY_LABEL]),
+            project_directory=Path(_newest_labels(stack)[local.DIRECTORY_LABEL]),
             project_name=stack.name,
-            env_files=[Path(each) for each in labels.get(ENV_FILES_LABEL, "").split(",") if each],
+            env_files=[Path(each) for each in _paths(stack, ENV_FILES_LABEL)],
             environ=os.environ,
             profiles=["*"],
         )
@@ -186,13 +218,13 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
     """Return why the project's own files cannot be used, or "" if they can."""
     files = files_of(stack)
     if not files or local.DIRECTORY_LABEL not in _newest_labels(stack):
-        return "its containers do not name their files"
+        return "its containers' labels do not name its Compose files"
     if missing := [each for each in files if not Path(each).is_absolute() or not Path(each).is_file()]:
         return f"{missing[0]} does not exist"
     try:
         specs = {each.name: each for each in _load(stack)[1].services}
     except ComposeErrors as errors:
-        return f"its own cannot be loaded ({str(errors).splitlines()[0]})"
+        return f"its own files cannot be loaded ({str(errors).splitlines()[0]})"
     for key, containers in by_service(stack.containers).items():
         spec = specs.get(f"{stack.name}_{key}")
         if spec is None:
@@ -204,8 +236,8 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
 
 
 def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
-    """Name what a container has otherwise than its file says. The file may have been edited, or the container was
-    created with variables of a shell."""
+    """Name the settings in which a container differs from its service in the Compose file. The file may have been
+    edited since, or its variables came from the shell that ran `docker compose up`."""
     wanted, config, base = spec.task.container, container["Config"], image.get("Config") or {}
     has, inherited = set(config.get("Env") or ()), set(base.get("Env") or ())
     variables = ({each for each in wanted.env if "=" in each} - has) | (has - inherited - set(wanted.env))
@@ -215,6 +247,16 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
     default = () if wanted.command is not None else base.get("Cmd") or ()
     if list(default if wanted.args is None else wanted.args) != (config.get("Cmd") or []):
         found.append("its command")
+    entrypoint = base.get("Entrypoint") if wanted.command is None else wanted.command
+    if [*filter(None, entrypoint or ())] != [*filter(None, config.get("Entrypoint") or ())]:
+        found.append("its entrypoint")
+    if (wanted.user or base.get("User") or "") != (config.get("User") or ""):
+        found.append("its user")
+    found += [
+        f"the label {name}"
+        for name, value in sorted(wanted.labels.items())
+        if config["Labels"].get(name) != value and not name.startswith(_OWN_LABELS)
+    ]
     mounted = {
         (each["Destination"], each.get("Name") or each["Source"])
         for each in container["Mounts"]
@@ -229,13 +271,13 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
     files |= {posixpath.join("/", each.target) for each in wanted.configs}
     found += [f"the mount at {path}" for path in sorted({path for path, _ in mounted ^ declared} - files)]
     published = {
-        (target, binding["HostPort"])
+        (target, _address(binding["HostIp"]), binding["HostPort"])
         for target, bindings in (container["HostConfig"].get("PortBindings") or {}).items()
         for binding in bindings or ()
         if binding["HostPort"].isdigit() and int(binding["HostPort"])
     }
     ports = {
-        (f"{p.target_port}/{p.protocol}", str(p.published_port))
+        (f"{p.target_port}/{p.protocol}", _address(p.host_ip), str(p.published_port))
         for p in spec.endpoint.ports
         if p.published_port
     }
@@ -249,14 +291,31 @@ def specs_of(stack: Stack, node_id: str) -> StackSpecs:
     containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
     running = {name for name, each in containers.items() if is_running(each[0])}
     services = local.localized(specs, project, node_id).services
+    services = (_as_running(each, containers[each.name], running) for each in services)
+    lans = {each["Name"] for each in stack.networks if is_on_lan(each)}
     return replace(
-        specs, services=tuple(_as_running(each, containers[each.name], running) for each in services)
+        specs, services=tuple(_with_lan_addresses(each, containers[each.name], lans) for each in services)
     )
 
 
+def _with_lan_addresses(spec: ServiceSpec, containers: Sequence[Json], lans: set[str]) -> ServiceSpec:
+    """Keep the address that Docker chose on a macvlan or ipvlan network, because other machines use it."""
+    if len(containers) > 1:
+        return spec
+    endpoints = containers[0]["NetworkSettings"]["Networks"]
+    addresses = {name: each.get("IPAddress") for name, each in endpoints.items() if name in lans}
+    networks = (
+        replace(each, addresses=(address,))
+        if not each.addresses and (address := addresses.get(each.target))
+        else each
+        for each in spec.task.networks
+    )
+    return replace(spec, task=replace(spec.task, networks=tuple(networks)))
+
+
 def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]) -> ServiceSpec:
-    """Give a service the containers' number, anonymous volumes and ports. It does not wait for services that have
-    exited, such as a schema migration, because these are not run again."""
+    """Give a service the replica count, anonymous volumes and ports of its containers. Its dependencies on exited
+    services, such as a schema migration, are dropped, because those are not run again."""
     sources = _anonymous_sources(containers)
     mounts = spec.task.container.mounts
     declared = {posixpath.normpath(each.target) for each in mounts}

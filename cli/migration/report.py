@@ -71,12 +71,12 @@ def _downtime(group: Group) -> str:
     delay, grace = max(each.health_delay for each in group), max(each.stop_grace for each in group)
     text = f"about {SWITCH_SECONDS + math.ceil(delay)} s"
     if delay > SWITCH_SECONDS:
-        text += f", of which {delay:g} s until the first health check"
+        text += f", of which {delay:g} s are spent waiting for first health checks"
     return f"{text}; up to {grace:g} s more if a container ignores its stop signal"
 
 
 def state_line(record: Record) -> str:
-    """Describe a group that has a journal."""
+    """Describe a group that is migrated, or whose migration was interrupted."""
     back = f"`pyswarm migrate --back {names(record.group)}`"
     if record.phase == Phase.MIGRATED:
         return f"{names(record.group)}: runs in pyswarm; {back} returns to Docker"

@@ -170,7 +170,7 @@ class Session:
         path.parent.mkdir(parents=True, exist_ok=True)
         with open(
             path, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)
-        ) as file:  # it has the environment
+        ) as file:  # private, because it has the environment variables
             file.write(stack.compose_file.encode())
         return str(path)
 
@@ -178,7 +178,7 @@ class Session:
         if self.yes:
             return
         if not sys.stdin.isatty():
-            raise Invalid(f"{question} There is no terminal to answer at: add --yes")
+            raise Invalid(f"{question} Cannot ask without a terminal: add --yes")
         click.confirm(question, abort=True)
 
 

@@ -90,6 +90,7 @@ class _Planner:
         self._ports: list[str] = []
         self._notes: list[str] = []
         self._blockers: list[str] = []
+        self._health_delay = 0.0
 
     def plan(self, kind: Literal["stack", "service"], services: Sequence[Json]) -> Stack:
         planned = [(self._service(each), each) for each in sorted(services, key=lambda s: s["Spec"]["Name"])]
@@ -113,7 +114,7 @@ class _Planner:
             ports=tuple(self._ports),
             notes=tuple(dict.fromkeys(self._notes)),
             blockers=tuple(dict.fromkeys(self._blockers)),
-            health_delay=max((first_check(each.get("Healthcheck")) for each in containers), default=0.0),
+            health_delay=self._health_delay,
             stop_grace=max((each.get("StopGracePeriod", 1e10) / 1e9 for each in containers), default=0.0),
         )
 
@@ -152,6 +153,10 @@ class _Planner:
         else:
             self._require_running(service)
             self._hold_anonymous(service)
+            # A container's summary is the only place where a check from its image shows.
+            checked = any("health" in found.get("Status", "") for _, found in containers)
+            check = spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck")
+            self._health_delay = max(self._health_delay, first_check(check, in_image=checked))
             self._images[f"{self._name}_{key}"] = _image(spec, containers)
             self._ports += [_port_text(each) for each in (spec.get("EndpointSpec") or {}).get("Ports") or ()]
         mounts, data_nodes = self._mounts(service, spec, key, containers)
@@ -200,39 +205,49 @@ class _Planner:
                 self._blockers.append(f"node {host}: {cause}: specify --docker-socket {host}=PATH")
             else:
                 self._blockers.append(
-                    f"{host} runs its tasks and is not a pyswarm node: run `pyswarm join` there"
+                    f"{host} runs tasks of this stack and is not a pyswarm node: run `pyswarm join` there"
                 )
         return found
 
     def _place(
         self, spec: Json, entry: Entry, containers: Sequence[tuple[Machine, Json]], data_nodes: set[str]
     ) -> None:
-        """Translate the constraints that name Swarm's nodes, and keep the service near the data that it has on them: in
-        pyswarm if no volume's home node does that, and in Swarm for the way back."""
+        """Translate the constraints that name Swarm's nodes, and add constraints for the nodes with the service's data.
+
+        The Swarm spec always gets those, for `--back`. The Compose file needs them only for paths on the node and for
+        volumes on several nodes, because pyswarm keeps a service on the node of any other volume by itself."""
         placement = spec["TaskTemplate"].get("Placement") or {}
         own = placement.get("Constraints") or []
         constraints = [self._constraint(each) for each in own]
         mounts = spec["TaskTemplate"]["ContainerSpec"].get("Mounts") or ()
-        binds = [
-            m["Source"] for m in mounts if m.get("Type") == "bind" and m["Source"] not in _ON_EVERY_MACHINE
-        ]
+        binds = [path for path in map(self._host_path, mounts) if path and path not in _ON_EVERY_MACHINE]
         if any(m.get("Source") in docker_socket.PATHS for m in mounts):
             self._notes.append(f"service {spec['Name']} gets pyswarm's Engine API instead of Docker's socket")
         nodes = data_nodes | ({machine.engine.name for machine, _ in containers} if binds else set())
+        added: list[str] = []
         if nodes and "Replicated" in spec["Mode"]:
             in_swarm = {self._inventory.hostname(each["ID"]): each["ID"] for each in self._inventory.nodes}
             if pins := [each for each in _only("node.id", nodes, in_swarm) if each not in own]:
                 spec["TaskTemplate"]["Placement"] = {**placement, "Constraints": [*own, *pins]}
             if binds or len(nodes) > 1:
                 hosts = {*in_swarm, *(each.description.hostname for each in self._target.nodes)}
-                constraints += _only("node.hostname", nodes, {host: host for host in sorted(hosts)})
+                added = _only("node.hostname", nodes, {host: host for host in sorted(hosts)})
         if binds:
-            self._notes.append(f"service {spec['Name']} keeps using {', '.join(binds)} in place")
-        if constraints:
+            pinned = ", and is constrained to the nodes where it runs now" if added else ""
+            self._notes.append(f"service {spec['Name']} keeps using {', '.join(binds)} in place{pinned}")
+        if constraints := [*constraints, *added]:
             deploy = entry.setdefault("deploy", {})
             deploy.setdefault("placement", {})["constraints"] = list(dict.fromkeys(constraints))
 
+    def _host_path(self, mount: Json) -> str:
+        """Return the directory or device of the node that a mount uses, also through a volume's options; or ""."""
+        if mount.get("Type") == "bind":
+            return mount["Source"]
+        device = (self._volume_settings(mount).get("Options") or {}).get("device", "")
+        return device if device.startswith("/") and not device.startswith("//") else ""  # // is a CIFS share
+
     def _constraint(self, text: str) -> str:
+        """Return a constraint with Swarm's id or host name of a node replaced by pyswarm's host name."""
         if found := _BY_IDENTITY.fullmatch(text):
             for node in self._inventory.nodes:
                 if found[3] == (node["ID"] if found[1].lower() == "id" else node["Description"]["Hostname"]):
@@ -302,7 +317,7 @@ class _Planner:
         return entries, {each.node for each in self._volumes[first:]}
 
     def _hold_anonymous(self, service: Json) -> None:
-        """Protect the anonymous volumes of the service's containers, including those of earlier tasks."""
+        """Plan placeholder containers for the service's anonymous volumes, including those of earlier tasks."""
         for machine in self._inventory.machines:
             self._held += [
                 HeldVolumes(
@@ -333,7 +348,7 @@ class _Planner:
                 path, where = volume["Destination"], f"the anonymous volume of {service['Spec']['Name']}"
                 if not single:
                     self._notes.append(
-                        f"{where} at {path} starts empty, as for any new task; Docker keeps the present ones"
+                        f"{where} at {path} starts empty, as for any new task; Docker keeps the current data"
                     )
                     continue
                 named[volume["Name"]] = self._name_for(key, path)
@@ -349,9 +364,7 @@ class _Planner:
     def _volume(self, mount: Json, name: str) -> str:
         """Plan the copy of a named volume, and return its key in the file."""
         source, options = mount["Source"], mount.get("VolumeOptions") or {}
-        machines = self._holders(source)
-        driver = options.get("DriverConfig") or {}
-        found = machines[0].volumes[source] if machines else {**driver, "Driver": driver.get("Name")}
+        found = self._volume_settings(mount)
         entry = present(driver_opts=found.get("Options"), labels=swarm_file.own_labels(options))
         if (found.get("Driver") or "local") != "local":
             self._blockers.append(needs_plugin(source, str(found["Driver"])))
@@ -363,7 +376,7 @@ class _Planner:
                 "its own Compose file, with `x-pyswarm: {volumes_per_slot: true}`, and copy the data yourself"
             )
         else:
-            hosts = [each.engine.name for each in self._with_data(source, machines)]
+            hosts = [each.engine.name for each in self._with_data(source, self._holders(source))]
             per_node = len(hosts) > 1
             self._volumes += [
                 VolumeCopy(name=name, docker_name=source, node=h, per_node=per_node) for h in hosts
@@ -372,21 +385,21 @@ class _Planner:
                 entry["x-pyswarm"] = {"per_node": True}
         return self._key("volumes", name, entry)
 
+    def _volume_settings(self, mount: Json) -> Json:
+        """Return the `Driver` and `Options` of a mount's volume. Docker ignores the mount's own if the volume exists,
+        so they come from a machine that has it, preferably one that uses it."""
+        source = mount.get("Source") or ""
+        holders = sorted(self._holders(source), key=lambda each: not _task_mounts(each, source))
+        driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}
+        return holders[0].volumes[source] if holders else {**driver, "Driver": driver.get("Name")}
+
     def _holders(self, volume: str) -> list[Machine]:
+        """Return the Swarm machines that have a volume of this name."""
         return [each for each in self._inventory.machines if each.engine.swarm_id and volume in each.volumes]
 
     def _with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
         """Return the machines whose data of a volume is copied: those on which a running task has it mounted."""
-        used = [
-            machine
-            for machine in holders
-            if any(
-                each["State"] not in ("created", "exited", "dead")
-                and SERVICE_ID_LABEL in each["Labels"]
-                and any(mount.get("Name") == volume for mount in each["Mounts"])
-                for each in machine.containers
-            )
-        ]
+        used = [each for each in holders if _task_mounts(each, volume)]
         hosts, choice = ", ".join(each.engine.name for each in used or holders), self._chosen.get(volume)
         found = used or [each for each in holders if choice in (None, each.engine.name)]
         unread = [n["ID"] for n in self._inventory.nodes if self._inventory.machine(n["ID"]) is None]
@@ -399,8 +412,8 @@ class _Planner:
             )
         elif not used and unread and choice is None:
             self._blockers.append(
-                f"the data of volume {volume} may be on {', '.join(map(self._inventory.hostname, unread))}: make "
-                "that a pyswarm node"
+                f"the data of volume {volume} may be on {', '.join(map(self._inventory.hostname, unread))}, whose "
+                "Docker cannot be read: run `pyswarm join` there"
             )
         elif others := [each.engine.name for each in holders if each not in found]:
             self._notes.append(f"the unused data of volume {volume} on {', '.join(others)} stays in Docker")
@@ -467,10 +480,20 @@ class _Planner:
             existing = next((each for each in self._target.configs if each.spec.name == name), None)
             if existing is not None and existing.spec.data != base64.b64decode(config["Data"]):
                 self._blockers.append(
-                    f"pyswarm has another config named {name}: run `pyswarm config rm {name}`"
+                    f"pyswarm has another config named {name}, with different data: run `pyswarm config rm {name}`"
                 )
             self._configs[name] = config
         return entries
+
+
+def _task_mounts(machine: Machine, volume: str) -> bool:
+    """Return whether a running Swarm task on the machine has the volume mounted."""
+    return any(
+        each["State"] not in ("created", "exited", "dead")
+        and SERVICE_ID_LABEL in each["Labels"]
+        and any(mount.get("Name") == volume for mount in each["Mounts"])
+        for each in machine.containers
+    )
 
 
 def _with_published_ports(service: Json) -> Json:

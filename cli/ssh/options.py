@@ -78,3 +78,11 @@ def given_flags(*, without: Collection[str]) -> list[str]:
                 f"{flag}={each:f}s" if isinstance(each, float) else f"{flag}={each}"
             )  # floats are durations
     return flags
+
+
+def given_arguments() -> list[str]:
+    """Return the positional arguments of the running command, after `--`. Only variadic ones are supported."""
+    ctx = click.get_current_context()
+    names = (each.name or "" for each in ctx.command.params if isinstance(each, click.Argument))
+    values = [str(value) for name in names for value in ctx.params[name]]
+    return ["--", *values] if values else []

@@ -19,14 +19,16 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _AS_ROOT = (
-    'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; set -- "$(command -v pyswarm || echo pyswarm)" "$@"; '
+    'PATH=$PATH:/usr/local/bin:/opt/pyswarm/bin; program=$(command -v pyswarm) || { echo "Error: pyswarm is not '
+    'installed on $(uname -n): install it with pyswarm init ssh://HOST or pyswarm node add" >&2; exit 1; }; '
+    'set -- "$program" "$@"; '
     '[ "$(id -u)" = 0 ] || set -- sudo "$@"; exec "$@"'
 )
 
 
 def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
-    """Make a command without arguments run on the server of `-H ssh://...`, as root. A context does not select a
-    machine, because it can fail over."""
+    """Make a top-level command run as root on the server of `-H ssh://...`. A context does not select a machine,
+    because it can fail over to another one."""
 
     @functools.wraps(command)
     def callback(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -34,12 +36,13 @@ def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
         if not host.startswith("ssh://"):
             return command(*args, **kwargs)
         from cli.ssh.address import parse_list
-        from cli.ssh.options import given_flags
+        from cli.ssh.options import given_arguments, given_flags
 
         ctx, addresses = click.get_current_context(), parse_list(host)
         if len(addresses) > 1:
             raise Invalid(f"{ctx.command_path} acts on one machine: give --host one address")
-        raise click.exceptions.Exit(_run(addresses[0], [ctx.command.name or "", *given_flags(without=())]))
+        arguments = [ctx.command.name or "", *given_flags(without=()), *given_arguments()]
+        raise click.exceptions.Exit(_run(addresses[0], arguments))
 
     return callback
 

@@ -71,7 +71,8 @@ class Servers:
         (run / "config").write_text(
             f"ListenAddress 127.0.0.{number}:{self.port}\nHostKey {self.directory}/host\nStrictModes no\nPidFile none\n"
             f"AuthorizedKeysFile {self.directory}/user.pub\nDisableForwarding {forbidden}\n"
-            f'SetEnv PYSWARM_RUN_DIR={run} HOME={run}\nForceCommand echo Welcome; eval "$SSH_ORIGINAL_COMMAND"\n'
+            f"SetEnv PYSWARM_RUN_DIR={run} HOME={run} PATH={run}:/usr/bin:/bin\n"
+            'ForceCommand echo Welcome; eval "$SSH_ORIGINAL_COMMAND"\n'
         )
         Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
         log = run / "log"
@@ -177,6 +178,17 @@ def test_an_unknown_host_key_is_not_accepted(servers: Servers) -> None:
     assert "Host key verification failed" in refused.stderr
     assert f"`ssh -l root -p {servers.port} 127.0.0.1`" in refused.stderr
     assert servers.logins(1) == 0
+
+
+def test_a_command_for_one_machine_runs_on_the_server_with_its_flags_and_arguments(servers: Servers) -> None:
+    servers.start(1)
+    program = servers.directory / "run1/pyswarm"
+    program.write_text("#!/bin/sh\nprintf '%s\\n' \"$@\"; exit 3\n")
+    program.chmod(0o755)
+    line = ("migrate", "shop", "--apply", "-o", "my stacks", "--timeout=1m", "blog")
+    ran = servers.pyswarm("-H", servers.url(1), *line, code=3).stdout.splitlines()
+    flags = ["--apply", "--output=my stacks", "--timeout=60.000000s"]
+    assert ran == ["Welcome", "migrate", *flags, "--", "shop", "blog"]
 
 
 def test_a_jump_host_in_the_users_configuration_is_used(servers: Servers) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
+from cli.compose.local import FILES_LABEL
 from cli.migration import desired, docker_side, planner, report
 from cli.migration.inventory import SERVICE_ID_LABEL, Inventory, Target
 from cli.migration.journal import Journal, Phase, Record
@@ -18,7 +19,16 @@ from cli.migration.plan import MIGRATED_LABEL, Stack, names
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, Fatal
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Service
-from pyswarm.specs import STACK_LABEL, ConfigSpec, ContainerSpec, Mount, SecretSpec, ServiceSpec, TaskSpec
+from pyswarm.specs import (
+    STACK_LABEL,
+    ConfigSpec,
+    ContainerSpec,
+    IpamPool,
+    Mount,
+    SecretSpec,
+    ServiceSpec,
+    TaskSpec,
+)
 from tests.recorded_docker import recorded, serving
 from tests.unit.cli_manager import Program
 
@@ -216,6 +226,27 @@ def test_a_volume_that_is_stored_elsewhere_keeps_its_options_and_is_not_copied(d
     ]
 
 
+@pytest.mark.parametrize(
+    ("device", "pinned"), [("/srv/files", True), ("//nas/files", False), (":/files", False)]
+)
+def test_a_volume_on_a_path_of_its_node_keeps_the_service_there(
+    docker: Inventory, device: str, pinned: bool
+) -> None:
+    machine(docker, "w1").volumes["shop_data"]["Options"] = {"type": "none", "o": "bind", "device": device}
+    constraints = deployed(planned(docker, "shop"))["db"].task.placement.constraints
+    assert ("node.hostname==w1" in constraints) == pinned
+
+
+def test_the_options_of_a_volume_come_from_the_node_that_uses_it(docker: Inventory) -> None:
+    machine(docker, "m1").volumes["shop_data"] = {"Driver": "local", "Options": {"device": ":/unused"}}
+    assert [each.node for each in planned(docker, "shop").volumes if each.name == "shop_data"] == ["w1"]
+
+
+def test_the_expected_downtime_includes_a_health_check_of_the_image(docker: Inventory) -> None:
+    del container_spec(docker, "shop_db")["Healthcheck"]
+    assert planned(docker, "shop").health_delay == 30
+
+
 def test_a_bind_mount_and_a_node_id_keep_a_service_on_its_machine(docker: Inventory) -> None:
     container_spec(docker, "shop_db")["Mounts"].append({"Type": "bind", "Source": "/srv/a", "Target": "/a"})
     placement = service(docker, "shop_api")["Spec"]["TaskTemplate"]["Placement"]
@@ -291,13 +322,13 @@ def _log_plugin(docker: Inventory) -> None:
     [
         (_plugin, "volume shop_data needs the plugin rexray"),
         (_template, "is a template"),
-        (_writer, "container dump on w1 is not part of it, and writes to the volume shop_data"),
+        (_writer, "container dump on w1 is not being migrated, and writes to the volume shop_data"),
         (_log_plugin, "loki"),
         (_failing, "Swarm runs 2 of the 3 replicas of shop_api"),
         (_same_name, "would both become shop_web-cache"),
         (
             lambda docker: replace(docker, machines=docker.machines[:1]),
-            "w1 runs its tasks and is not a pyswarm node",
+            "w1 runs tasks of this stack and is not a pyswarm node",
         ),
         (lambda docker: without_tasks(docker, "shop_web"), "pyswarm secret create password FILE"),
         (lambda docker: machine(docker, "w1").info.update(SecurityOptions=["name=userns"]), "maps user ids"),
@@ -398,6 +429,15 @@ def test_a_project_uses_its_own_files(docker: Inventory) -> None:
         ("compose.yml", "image: app", "image: app:2", "its image"),
         ("compose.yml", "data:/data, ./site", "data:/other, ./site", "the mount at /data"),
         ("compose.yml", "8090:80", "8091:80", "its ports"),
+        ("compose.yml", '"8090:80"', '"127.0.0.1:8090:80"', "its ports"),
+        (
+            "compose.yml",
+            "restart: always",
+            "restart: always\n    labels: {rule: '${DOMAIN}'}",
+            "the label rule",
+        ),
+        ("compose.yml", "restart: always", "restart: always\n    user: '${UID:-0}'", "its user"),
+        ("compose.yml", "restart: always", "restart: always\n    entrypoint: sh", "its entrypoint"),
         ("compose.yml", "echo setup", "echo other", "its command"),
         ("compose.yml", "services:", "services: [", "cannot be loaded"),
         ("compose.yml", "", "", "does not exist"),
@@ -411,6 +451,60 @@ def test_a_project_whose_files_have_changed_is_migrated_as_it_runs(
     stack = planned(docker, "blog")
     assert words in "\n".join(stack.notes) and "loses" not in "\n".join(stack.notes)
     check_blog(stack)
+
+
+def inspected(docker: Inventory, name: str) -> Any:
+    return next(each for each in docker.details.values() if each.get("Name") == f"/{name}")
+
+
+def test_the_files_of_compose_v1_are_found_in_the_projects_directory(docker: Inventory) -> None:
+    for name in ("api", "setup", "web"):
+        inspected(docker, f"blog-{name}-1")["Config"]["Labels"][FILES_LABEL] = "compose.yml"
+    assert planned(docker, "blog").compose_file == ""
+
+
+def test_the_expected_downtime_adds_up_along_depends_on(docker: Inventory) -> None:
+    for name in ("api", "web"):
+        inspected(docker, f"blog-{name}-1")["Config"]["Healthcheck"] = {"Test": ["CMD", "true"]}
+    assert planned(docker, "blog").health_delay == 60
+
+
+@pytest.mark.parametrize("external", [False, True])
+def test_a_macvlan_network_keeps_its_driver_and_its_containers_addresses(
+    docker: Inventory, tmp_path: Path, external: bool
+) -> None:
+    (tmp_path / "blog/compose.yml").unlink()
+    network = next(each for each in docker.networks if each["Name"] == "blog_default")
+    pool = {"Subnet": "192.168.7.0/24", "IPRange": "192.168.7.64/28", "Gateway": "192.168.7.1"}
+    network.update(Driver="macvlan", Options={"parent": "eth0"}, IPAM={"Config": [pool]})
+    if external:
+        network["Labels"] = {}
+    for name, endpoint in {
+        "api": {"IPAddress": "192.168.7.65"},
+        "web": {"IPAMConfig": {"IPv4Address": "192.168.7.53"}},
+    }.items():
+        inspected(docker, f"blog-{name}-1")["NetworkSettings"]["Networks"]["blog_default"].update(endpoint)
+    stack = planned(docker, "blog")
+    specs = desired.specs_of(stack, "node")
+    (spec,) = (*specs.networks, *desired.external_networks(stack, specs))
+    assert (spec.driver.name, spec.driver.options) == ("macvlan", {"parent": "eth0"})
+    assert spec.ipam == (
+        IpamPool(subnet="192.168.7.0/24", ip_range="192.168.7.64/28", gateway="192.168.7.1"),
+    )
+    addresses = [deployed(stack)[name].task.networks[0].addresses for name in ("api", "web")]
+    assert addresses == [("192.168.7.65",), ("192.168.7.53",)]
+
+
+def test_a_generated_file_keeps_the_runtime_and_names_a_lost_address(
+    docker: Inventory, tmp_path: Path
+) -> None:
+    (tmp_path / "blog/compose.yml").unlink()
+    web = inspected(docker, "blog-web-1")
+    web["HostConfig"]["Runtime"] = "runsc"
+    web["NetworkSettings"]["Networks"]["blog_default"]["IPAMConfig"] = {"IPv4Address": "172.20.0.9"}
+    stack = planned(docker, "blog")
+    assert (deployed(stack)["web"].task.runtime, deployed(stack)["api"].task.runtime) == ("runsc", "")
+    assert "service web loses these settings: its static IP address in blog_default" in stack.notes
 
 
 # ---------------------------------------------------------------------------------------------- the journal
