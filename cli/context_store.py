@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 DEFAULT = "default"
 KNOWN_NODES = "nodes.json"
-"""See `cli.known_nodes`."""
+"""The file in a context's directory in which `cli.known_nodes` stores the cluster's managers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,21 +62,25 @@ def current() -> str:
     if chosen:
         return chosen
     try:
-        stored = json.loads((home() / "config.json").read_text())
+        return json.loads((home() / "config.json").read_bytes()).get("currentContext") or DEFAULT
     except FileNotFoundError:
         return DEFAULT
-    except (OSError, ValueError) as error:
-        raise Invalid(f"cannot read {home() / 'config.json'}: {error}") from None
-    return cast("dict[str, str]", stored).get("currentContext") or DEFAULT
+    except (OSError, ValueError, AttributeError) as error:
+        raise Invalid(
+            f"cannot read {home() / 'config.json'} ({error}): run `pyswarm context use NAME` to write it again"
+        ) from None
 
 
 def load(name: str) -> Context:
-    """Load a context by name. Raises NotFound."""
+    """Load a context by name. Raises NotFound, or Invalid if its file is damaged."""
+    path = directory(name) / "meta.json"
     try:
-        found = json.loads((directory(name) / "meta.json").read_text())
+        found = json.loads(path.read_bytes())
+        return Context(name, found["host"], found.get("description", ""))
     except FileNotFoundError:
         raise NotFound(f"context {name!r}: context not found: see `pyswarm context ls`") from None
-    return Context(**cast("dict[str, str]", found))
+    except (ValueError, KeyError, TypeError):
+        raise Invalid(f"{path} is damaged: run `pyswarm context rm -f {name}`, and create it again") from None
 
 
 def has_certificate(name: str) -> bool:
@@ -98,9 +102,7 @@ def tls_of(name: str) -> TLS:
 
 def names() -> list[str]:
     """Return the names of all contexts, `default` first."""
-    place = home() / "contexts"
-    found = sorted(each.name for each in place.iterdir()) if place.is_dir() else []
-    return [DEFAULT, *found]
+    return [DEFAULT, *sorted(each.parent.name for each in home().glob("contexts/*/meta.json"))]
 
 
 def stored(name: str) -> Stored:
@@ -115,8 +117,9 @@ def stored(name: str) -> Stored:
 def create(new: Stored) -> None:
     """Store a new context. Raises Conflict if the name is taken."""
     name = new.context.name
-    if name == DEFAULT or directory(name).exists():
+    if name == DEFAULT or (directory(name) / "meta.json").exists():
         raise Conflict(f"context {name!r} already exists")
+    _delete_directory(name)  # an interrupted run may have left certificates
     directory(name).mkdir(parents=True, mode=0o700)
     home().chmod(0o700)
     update(new)
@@ -127,17 +130,20 @@ def update(new: Stored) -> None:
     place = directory(new.context.name)
     for name, data in (("ca.pem", new.ca), ("cert.pem", new.cert), ("key.pem", new.key)):
         if data:
-            _write(place / name, data)
+            write_private(place / name, data)
     with contextlib.suppress(NotFound):
         if load(new.context.name).host != new.context.host:
             (place / KNOWN_NODES).unlink(missing_ok=True)
-    _write(place / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
+    write_private(place / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
 
 
-def _write(path: Path, data: bytes) -> None:
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with open(descriptor, "wb") as file:
+def write_private(path: Path, data: bytes) -> None:
+    """Replace a file atomically, because other commands may be reading it. Only its owner can read it."""
+    path = path.resolve()  # keeps a symbolic link, as dotfile managers create them
+    fresh = path.with_name(f".{path.name}.{os.getpid()}")
+    with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
         file.write(data)
+    fresh.replace(path)
 
 
 def packed(context: Stored) -> bytes:
@@ -173,20 +179,26 @@ def use(name: str) -> None:
     if name != DEFAULT:
         load(name)
     home().mkdir(parents=True, exist_ok=True, mode=0o700)
-    _write(home() / "config.json", json.dumps({"currentContext": name}).encode())
+    write_private(home() / "config.json", json.dumps({"currentContext": name}).encode())
 
 
 def remove(name: str, *, force: bool = False) -> None:
     """Delete a context. Raises NotFound, and Conflict for the current one unless `force`."""
     if name == DEFAULT:
         raise Invalid('context "default" cannot be removed')
-    load(name)
+    with contextlib.suppress(Invalid):  # a damaged context can be removed too
+        load(name)
     if name == current():
         if not force:
             raise Conflict(
                 f"context {name!r} is in use, set another one with `pyswarm context use` or use --force"
             )
         use(DEFAULT)
+    _delete_directory(name)
+
+
+def _delete_directory(name: str) -> None:
     import shutil
 
-    shutil.rmtree(directory(name))
+    with contextlib.suppress(FileNotFoundError):
+        shutil.rmtree(directory(name))

@@ -25,11 +25,11 @@ if TYPE_CHECKING:
     from cli.ssh.tunnel import Tunnel
 
 LEARN_TIMEOUT = 2.0
-"""Seconds that a finished command may be delayed by asking for the managers."""
+"""The maximum seconds to wait for the list of managers after a command has finished."""
 
 
 class Endpoint:
-    """The remote end of one command."""
+    """The connection of one command to a manager that `--host` or a context selects."""
 
     def __init__(self, host: str, context: str) -> None:
         """`host` overrides the context's addresses; the context then provides only its certificate."""
@@ -121,8 +121,8 @@ class Endpoint:
 
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:
-    """Return `known` with an SSH address for each manager. One that has never been reached is assumed to have the
-    current login's user and port, at its advertised address. Pure."""
+    """Return `known` with an SSH address for each manager. For a manager that was never reached over SSH, this is its
+    advertised address with the user and port of `used`. Pure."""
     reached = [known.logins[node.id] for node in managers if node.id in known.logins]
     others = (node.manager_status for node in managers if node.id not in known.logins)
     hosts = (_ip(status.api.rpartition(":")[0]) for status in others if status is not None)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 
@@ -40,7 +39,5 @@ def save(context: str, known: KnownNodes) -> None:
     A write error is ignored, because the context works without the file.
     """
     path = context_store.directory(context) / context_store.KNOWN_NODES
-    fresh = path.with_suffix(f".{os.getpid()}")
     with contextlib.suppress(OSError):
-        fresh.write_text(json.dumps(asdict(known), indent=2))
-        fresh.replace(path)
+        context_store.write_private(path, json.dumps(asdict(known), indent=2).encode())

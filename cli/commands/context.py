@@ -206,7 +206,7 @@ def show() -> None:
 def inspect(names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more contexts."""
     shown: list[Struct] = []
-    for name in names or (context_store.current(),):
+    for name in names or (current_app().context or context_store.current(),):
         description, host = _endpoint(name)
         place = (
             str(context_store.home() / "contexts" / name) if name != context_store.DEFAULT else "<IN MEMORY>"
