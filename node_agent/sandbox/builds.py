@@ -9,7 +9,7 @@ import os
 import shutil
 import sys
 from collections import defaultdict, deque
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
 
@@ -75,10 +75,7 @@ class SandboxedBuilds:
         async with self._locks[request.owner]:
             try:
                 await asyncio.to_thread(_prepare, directory)
-                if request.context == "-":
-                    await exchange.save(directory / "work" / CONTEXT)
-                    os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
-                await self._run(request, directory, exchange.say)
+                await self._supervise(self._run(request, directory, exchange), directory)
                 await asyncio.to_thread(result.copy_image, directory / "store" / RESULT, directory / RESULT)
                 (image,) = await self._images.load(directory / RESULT)
             finally:
@@ -88,6 +85,7 @@ class SandboxedBuilds:
         return {"id": image.removeprefix("sha256:")}
 
     async def _delete_old(self) -> None:
+        """Delete the idle sandboxes that are older than `LIFETIME`."""
         for mark in self._directory.glob("*/root"):
             lock = self._locks[mark.parent.name]
             if not lock.locked() and mark.exists() and self._clock.now() - mark.stat().st_mtime > LIFETIME:
@@ -110,8 +108,21 @@ class SandboxedBuilds:
             await self._network.detach(task.id)
             shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
 
-    async def _run(self, request: BuildInSandbox, directory: Path, say: Callable[[str], None]) -> None:
-        """Run the build within its limits. No process of the sandbox is left when this returns. Raises Invalid."""
+    async def _supervise(self, work: Awaitable[None], directory: Path) -> None:
+        """Run a build until it ends, or runs out of time or disk space. Raises Invalid."""
+        watching = until_exceeded(self._limits, directory, self._clock)
+        async with run_concurrently(work, watching) as (build, exceeded):
+            await until_first(build, exceeded)
+        if build.cancelled():
+            await asyncio.to_thread(remove_tree, directory)
+            raise Invalid(f"the build was stopped and its cache deleted, because {exceeded.result()}")
+        build.result()
+
+    async def _run(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> None:
+        """Receive the context and run the build. No process of the sandbox is left afterwards. Raises Invalid."""
+        if request.context == "-":
+            await exchange.save(directory / "work" / CONTEXT)
+            os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
         job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
         async with (
             self._own_network(connected=request.network != "none") as build_id,
@@ -124,13 +135,7 @@ class SandboxedBuilds:
                 *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
                 *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),
             )
-            watching = until_exceeded(self._limits, directory, self._clock)
-            async with run_concurrently(_execute(command, job, say), watching) as (build, exceeded):
-                await until_first(build, exceeded)
-            if build.cancelled():
-                await asyncio.to_thread(remove_tree, directory)
-                raise Invalid(f"the build was stopped and its cache deleted, because {exceeded.result()}")
-            if not (error := build.result()):
+            if not (error := await _execute(command, job, exchange.say)):
                 return
             if self._cgroups.ran_out_of_memory(build_id):
                 error += (
