@@ -11,7 +11,7 @@ from pyswarm.host.nodeconfig import STATE_DIR, STATE_ENTRIES
 
 
 def is_ours(state: Path) -> bool:
-    """Return whether entries such as `log` or `certs` in this directory can be taken to be pyswarm's.
+    """Return whether entries such as `log` or `certs` in this directory belong to pyswarm.
 
     A directory that also holds other files may have been given as --state-dir by mistake. Then they are pyswarm's only
     if a node lives there, or if `agent` is the only one: `leave` keeps volumes and images in it.
@@ -45,7 +45,7 @@ def check_state_directory(state: Path) -> None:
 
 def create_state_directory(state: Path) -> None:
     """Create it, accessible only to root. A directory that also holds the user's files keeps its mode; pyswarm's
-    entries in it are private by themselves."""
+    entries in it have private modes of their own."""
     state.mkdir(mode=0o700, parents=True, exist_ok=True)
     if state == STATE_DIR or not _is_shared(state):
         state.chmod(0o700)

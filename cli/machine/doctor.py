@@ -40,8 +40,8 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
     and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. With a remote
     context or --host, all nodes of that cluster are checked instead of this machine.
 
-    With nodes, --fix recreates their links, addresses and nftables rules where these are wrong. Without, it loads
-    kernel modules, installs missing packages and starts the daemons on this machine."""
+    With NODE or --all, --fix repairs those nodes' network interfaces, addresses and nftables rules. Otherwise it
+    loads kernel modules, installs missing packages and starts the daemons on this machine."""
     app = current_app()
     if names or everywhere or not app.is_local:
         report = app.run(lambda client: _check_nodes(app, client, names, fix))
@@ -54,7 +54,7 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
 
 
 def format_report(report: Report) -> Iterable[str]:
-    """Yield the lines of a report. With several headings, the last line sums it up. Pure."""
+    """Yield the lines of a report. With several headings, the last line has the total. Pure."""
     for name, findings in report.items():
         yield f"{name}: {_problems(len(findings))}"
         yield from map(format_finding, findings)
@@ -108,7 +108,7 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
 
 
 async def _check_domains(app: App, client: Client) -> Report:
-    """Return the problems of certificates and proxies; no heading at all in a cluster without domains."""
+    """Return the problems of certificates and proxies; an empty report if the cluster has no domains."""
     if not any(service.spec.domains for service in await client.services()):
         return {}
     return {
@@ -155,7 +155,7 @@ def ways(node: Node, nodes: Iterable[Node]) -> list[Way]:
 
 
 def of_cluster(nodes: Sequence[Node]) -> Iterable[Finding]:
-    """Yield the findings that no single node can make: about the managers' quorum, and mixed versions. Pure."""
+    """Yield the problems of the cluster as a whole: the managers' quorum, and mixed versions. Pure."""
     managers = [node for node in nodes if node.manager_status is not None]
     states = [(n.description.hostname, n.manager_status.reachability) for n in managers if n.manager_status]
     lost = [name for name, state in states if state != "reachable"]

@@ -41,7 +41,7 @@ def fix_this_machine(state: Path) -> None:
 
 
 async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
-    """Make each ready node recreate its links, addresses and nftables rules where they are wrong."""
+    """Make each ready node recreate its network interfaces, addresses and nftables rules where they are wrong."""
     for node in nodes:
         if node.status.state != NodeState.READY:
             continue

@@ -1,4 +1,4 @@
-"""Downloads another version of pyswarm from where this machine got its own (apt or pip), and missing dependencies."""
+"""Downloads another version of pyswarm from the source of the installed one (apt or pip), and missing dependencies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")
 _PYTHONS = ("3.11", "3.12", "3.13")
 _WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 _GLIBC_MINORS = range(36, 16, -1)
-"""Of manylinux tags: from Debian 12's, the oldest supported distribution, down to that of manylinux2014."""
+"""The glibc versions in manylinux tags: from that of Debian 12, the oldest supported release, to manylinux2014."""
 
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:

@@ -1,4 +1,4 @@
-"""Makes a machine a node: all of `pyswarm init`, and the parts that `join` shares with it.
+"""Implements `pyswarm init`, and the steps that `join` shares with it.
 
 `init` checks everything before it writes anything. If a later step fails, it removes what it wrote, so that a second
 attempt starts clean. The daemons run under systemd if that is the init system, otherwise under pyswarm's supervisor.
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
-"""Seconds that the daemons may be idle without being ready. Time in which they work does not count."""
+"""Seconds to wait for the daemons to become ready. Time in which they are busy does not count."""
 READY_CALL_TIMEOUT = 10.0
 
 PROGRAMS: Mapping[str, str] = {
@@ -99,7 +99,7 @@ class InitOptions(NodeOptions):
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     log_format: str = "text"
     docker_swarm: bool = False
-    """See NodeConfig."""
+    """Whether `docker swarm leave` and `docker swarm init` are allowed; see NodeConfig."""
     restore: Path | None = None
     """A backup to start the cluster from. The cluster's settings then come from the backup."""
     passphrase: str = field(default="", repr=False)
@@ -112,7 +112,7 @@ class InitResult:
     worker_token: str
     manager_token: str
     address: str
-    """host:port to join."""
+    """The `host:port` that other nodes join."""
     unlock_key: str = ""
     """Set only with autolock."""
     root_replaced: bool = False
@@ -187,7 +187,7 @@ def _recover(options: InitOptions) -> InitResult:
 
 
 def bring_back(state: Path) -> bool:
-    """Start this node's daemons if nothing else does, as after a reboot without systemd, and wait for them.
+    """Start this node's daemons after a reboot on a machine without systemd, and wait for them.
 
     Return True if they had to be started, even if they did not become ready. Return False if there was nothing to do,
     or the user is not root.

@@ -29,9 +29,9 @@ TIMEOUT = 20.0
 """Seconds to wait for each answer of the manager, and for a leader election to finish."""
 RETRY = 0.5
 REGISTER_TIMEOUT = 60.0
-"""Seconds that the agent may be idle without having registered."""
+"""Seconds to wait for the agent to register. Time in which the daemons are busy does not count."""
 MANAGER_TIMEOUT = 180.0
-"""Seconds that a new manager may be idle without having become a voter."""
+"""Seconds to wait for a new manager to become a Raft voter. Time in which the daemons are busy does not count."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,7 @@ parent and link prefix of its own. Everything is named after the lab, and is kep
 
 <directory>/lab.json              the lab's settings
 <directory>/<machine>/net, uts    the namespaces
-<directory>/<machine>/state, run  what /var/lib/pyswarm and /run/pyswarm are on a machine of its own
+<directory>/<machine>/state, run  the machine's /var/lib/pyswarm and /run/pyswarm
 """
 
 from __future__ import annotations
@@ -55,17 +55,17 @@ class Machine:
     """One machine of a lab."""
 
     name: str
-    """`m1`, `m2`: joins as a manager; `w1`, `w2`: as a worker."""
+    """`m1`, `m2` and so on for managers; `w1`, `w2` and so on for workers."""
     address: str
     link: str
-    """The name of the bridge's end of its veth."""
+    """The name of its veth interface on the host's bridge."""
     directory: Path
     private_dirs: Sequence[str] = ()
     """Directories of which it has its own copy. With any, it has its own mount namespace."""
 
     @property
     def mount_namespace(self) -> Path:
-        """The kernel keeps a mount namespace only at a path that does not propagate into it."""
+        """The file that keeps its mount namespace alive. The kernel requires a path that does not propagate into it."""
         return self.directory.parent / "namespaces" / self.name
 
     @property
@@ -250,7 +250,7 @@ class Lab:
     forwarding: str = ""
     """The value of ip_forward before this lab set it; "" if it did not."""
     bridges: Sequence[str] = ()
-    """The host's bridges before this lab set ip_forward. A later one, such as Docker's, needs it to stay on."""
+    """The host's bridges before this lab set ip_forward. If one is added, such as Docker's, forwarding stays on."""
 
     # ------------------------------------------------------------------------------ its parts
 
@@ -523,7 +523,9 @@ def _place(name: str, directory: Path | None) -> Path:
 
 def _check_name(name: str) -> None:
     if not _NAME.match(name):
-        raise Invalid(f"lab name {name!r}: a letter and up to six letters or digits, all lower case")
+        raise Invalid(
+            f"invalid lab name {name!r}: use a lowercase letter, followed by up to six letters or digits"
+        )
 
 
 def _check_machine() -> None:
@@ -569,7 +571,7 @@ def _call(*command: str) -> str:
 
 
 def _try(*command: str) -> None:
-    """Run a program whose failure means that there was nothing to do."""
+    """Run a program and ignore its failure."""
     subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
 
 

@@ -24,7 +24,7 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
 
 DEMOTE_TIMEOUT = 60.0
-"""Seconds that a leaving manager may be idle without having become a worker."""
+"""Seconds to wait for a leaving manager to become a worker. Time in which the daemons are busy does not count."""
 NOTIFY_TIMEOUT = 5.0
 """Seconds that each manager has to acknowledge that this node has left."""
 KEPT = ("volumes", "images", "images-conf")
@@ -40,18 +40,18 @@ def leave(
     announce: Callable[[Sequence[str]], object] = list,
 ) -> Sequence[str]:
     """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete its identity.
-    Return messages for the user about what the cluster could not be notified of.
+    Return warnings for the user if the other managers could not be notified.
 
     Volumes and images stay in the state directory, unless `purge`. Raises Conflict on a manager without `force`. Before
     anything changes, `announce` gets a warning for each volume that `purge` deletes; it may raise to cancel.
     """
-    doomed = _volume_warnings(state) if purge else ()
+    losses = _volume_warnings(state) if purge else ()
     try:
         config = nodeconfig.load(state)
     except NotFound:
         if not purge:
             raise
-        announce(doomed)
+        announce(losses)
         tmpfs.remove(run)
         _delete_state(state, purge=True)
         return ()
@@ -61,16 +61,16 @@ def leave(
         config = _recovered(state, run)
     if config.role == "manager" and not force:
         raise Conflict(asyncio.run(_why_not(config)))
-    announce(doomed)
-    untold: list[str] = []
+    announce(losses)
+    warnings: list[str] = []
     if config.role == "manager" and not nodeconfig.registration_problem(config).lasting:
-        config = _resigned(config, untold)
+        config = _resigned(config, warnings)
     stop(config)
     take_down(config, purge=purge)
     if asyncio.run(_notify_managers(config)):
-        untold = []
+        warnings = []
     forget(config, purge=purge)
-    return untold
+    return warnings
 
 
 def _volume_warnings(state: Path) -> list[str]:
@@ -90,7 +90,7 @@ def _volume_warnings(state: Path) -> list[str]:
 
 
 def _recovered(state: Path, run: Path) -> NodeConfig:
-    """Return and save what is known of the settings of a node whose settings file is damaged."""
+    """Rebuild and save a node's damaged settings file, from the run directory or else from defaults."""
     config = nodeconfig.recovered(run) or NodeConfig(
         node_id="unknown",
         cluster_id="unknown",
@@ -134,8 +134,8 @@ async def _why_not(config: NodeConfig) -> str:
     return text + "Demote it first (`pyswarm node demote self`), or use `--force` to demote it and leave"
 
 
-def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
-    """Demote this manager and wait until it is a worker, if other managers can take over. Failures go to `untold`."""
+def _resigned(config: NodeConfig, warnings: list[str]) -> NodeConfig:
+    """Demote this manager and wait until it is a worker, if there are other managers. Errors go to `warnings`."""
     if all(address == config.api_address for address in config.managers):
         return config
     try:
@@ -146,7 +146,7 @@ def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
         ):
             raise Unavailable(f"this manager was not demoted: {failure}")
     except PyswarmError as error:
-        untold.append(
+        warnings.append(
             f"the other managers still count this node as a manager ({error}): on one of them, run "
             f"`pyswarm node demote {config.node_id}` and `pyswarm node rm {config.node_id}`"
         )

@@ -43,7 +43,7 @@ _LINKS = ("bin", "sbin", "lib", "lib64")
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _POLL_PERIOD = 0.2
 _RELEASE_POLLS = 150
-"""How often removing the image is tried while the node still holds it for a finished task."""
+"""The number of attempts to remove the image, which a finished task may still be using."""
 
 
 async def prepare(client: Client, node: Node, files: Iterable[Path], patience: float) -> None:

@@ -25,7 +25,7 @@ def way() -> str:
 
 
 def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
-    """Return that suggestion for an installation. `origin` is pip's record of where pyswarm came from (PyPA's
+    """Return the suggestion of `way` for an installation. `origin` is pip's record of where pyswarm came from (PyPA's
     direct_url.json); {} for an index. Pure."""
     url = str(origin.get("url", ""))
     if prefix == PACKAGED:

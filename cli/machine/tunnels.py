@@ -1,4 +1,4 @@
-"""Tests the paths that overlay networks take between the nodes, from all nodes at the same time."""
+"""Tests the VXLAN paths between all pairs of nodes: whether packets pass, the MTU, and the round-trip time."""
 
 from __future__ import annotations
 

@@ -70,7 +70,7 @@ def name_of(node: Node) -> str:
 
 
 def in_order(nodes: Iterable[Node]) -> Sequence[Node]:
-    """Sort nodes for an upgrade: the managers that do not lead, then the workers, then the leader. Pure."""
+    """Sort nodes for an upgrade: the follower managers, then the workers, then the leader. Pure."""
 
     def rank(node: Node) -> tuple[int, str]:
         status = node.manager_status
@@ -154,7 +154,9 @@ class Upgrade:
             results = [await each for each in preparing]
         if refused := [each for each in results if isinstance(each, str)]:
             reasons = "\n  ".join(each.replace("\n", "\n    ") for each in refused)
-            raise Invalid(f"nothing was changed, because these nodes cannot install it:\n  {reasons}")
+            raise Invalid(
+                f"nothing was changed, because these nodes cannot install the packages:\n  {reasons}"
+            )
         return [each for each in results if isinstance(each, Step)]
 
     async def clean_up(self) -> None:
@@ -196,7 +198,7 @@ class Upgrade:
                 return step
 
     async def _installed(self, node: Node) -> packing.Installed | None:
-        """Return how pyswarm is installed on a node; None for 0.1.0, which does not know the question."""
+        """Return how pyswarm is installed on a node; None for 0.1.0, which lacks this node command."""
         try:
             program = await ask(self._client, DescribeProgram(), node=node.id)
         except Invalid:
@@ -312,12 +314,12 @@ class Upgrade:
         """Return the phase of the node's installer (`node_agent.self_update.installing.Phase`), and its text."""
         try:
             program = await ask(self._client, DescribeProgram(), node=step.node.id)
-        except Invalid:  # 0.1.0 answers
+        except Invalid:  # the node runs 0.1.0
             return "none", ""
         return program["upgrade"]["phase"], program["upgrade"]["text"]
 
     async def _running(self, node: Node) -> Mapping[str, str]:
-        """Return the tasks that run on a node and should: task id -> name of its service or container."""
+        """Return the node's tasks that are running and meant to: task id -> name of its service or container."""
         return {
             task.id: task.service_name or task.name
             for task in await self._client.tasks([("node", node.id)])

@@ -1,8 +1,8 @@
 """Chooses the wheels that one node needs for an upgrade.
 
 Nodes install without a package index, and differ in architecture, Python version and installed packages. So the node's
-own pip decides: the upgrade is tried without changing anything, and the choice is revised by pip's complaint until it
-has none. This works with nodes of every released version.
+own pip decides: the upgrade is tried without changing anything, and the choice is revised after each of pip's errors,
+until pip succeeds. This works with nodes of every released version.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _UNSUPPORTED = re.compile(
 _MISSING = re.compile(
     r"No matching distribution found for ([A-Za-z0-9][\w.-]*)(?:\[[\w,.-]*\])?([<>=!~][\w.*<>=!~,+]*)?"
 )
-"""The name and the version specifiers only: the text comes from another machine, and goes to pip here."""
+"""Matches only a name and version specifiers, because the text comes from another machine and is passed to pip."""
 
 Download = Callable[[str], Iterable[Path]]
 """Yields wheels that satisfy a requirement, the one that most likely fits the node first."""
@@ -41,7 +41,7 @@ class WheelChoice:
         return [*self._chosen.values()]
 
     def revise(self, pip_error: str) -> bool:
-        """Change the choice in answer to the node's pip. Return False if no other wheel can help. May download."""
+        """Change the choice after an error of the node's pip. Return False if no other wheel can help. May download."""
         if found := _UNSUPPORTED.search(pip_error):
             project = _normalized(found[1] or found[2])
             if project not in self._chosen or project == "pyswarm":
