@@ -1,4 +1,4 @@
-"""Has a manager make a backup, and fetches it over SSH."""
+"""Runs `pyswarm backup` on a manager, and downloads the file over SSH."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _DATA = "pyswarm-data "
 
 
 def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> None:
-    """Write a backup to `file`, which is replaced only by a complete one. This needs root on the manager."""
+    """Write a backup to `file`, but only once the download is complete. This needs root on the manager."""
     app.run(lambda client: client.info())  # selects a manager that is up
     assert app.endpoint is not None and app.endpoint.login is not None, "the caller has checked for ssh://"
     manager = server.log_in(app.endpoint.login, options.prompt_for_password)

@@ -11,13 +11,15 @@ from pyswarm.docker import human
 
 HOME = "/opt/pyswarm"
 LEAST_FREE = 1024**3
-"""Bytes. The packages and pyswarm take about half of this."""
+"""The free bytes that an installation requires. The packages and pyswarm take about half of this."""
 LEAST_PYTHON = (3, 11)
 _MARK = "pyswarm-fact "
 
 
 @dataclass(frozen=True, slots=True)
 class Membership:
+    """The cluster that a server is a node of."""
+
     cluster_id: str
     node_id: str
     role: str
@@ -37,8 +39,11 @@ class Facts:
     free: Mapping[str, int] = field(default_factory=dict[str, int])
     """Free bytes by directory."""
     listening: frozenset[int] = frozenset()
-    """TCP ports."""
+    """The TCP ports that are in use."""
     firewall: str = ""
+    """The active firewall: `ufw`, `firewalld`, or "" for none of these."""
+    zones: tuple[str, ...] = ()
+    """The firewalld zones that are in use."""
     program: str = ""
     """The path of the installed pyswarm."""
     version: str = ""
@@ -46,7 +51,7 @@ class Facts:
     """Whether something else is in `HOME`."""
     member: Membership | None = None
     unreachable: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The error by `host:port`."""
+    """The connection error for each `host:port` of a manager that the server cannot reach."""
 
 
 def parse(lines: Iterable[str]) -> Facts:
@@ -66,6 +71,7 @@ def parse(lines: Iterable[str]) -> Facts:
         free={place: int(size) for size, place in split("free") if size.isdecimal()},
         listening=frozenset(int(each.rpartition(":")[2], 16) for each in last.get("listening", "").split()),
         firewall=last.get("firewall", ""),
+        zones=tuple(last.get("zones", "").split()),
         program=last.get("program", ""),
         version=last.get("version", "").rpartition(" ")[2],
         occupied="occupied" in last,
@@ -89,12 +95,12 @@ def _membership(settings: str) -> Membership:
 
 
 def needs_program(facts: Facts, version: str) -> bool:
-    """Return whether pyswarm must be installed. A node keeps its version: changing that is an upgrade."""
+    """Return whether pyswarm must be installed. An existing node keeps its version until `pyswarm upgrade`."""
     return not facts.program or (facts.member is None and facts.version != version)
 
 
 def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
-    """Yield what keeps the machine from becoming a node of this version that listens on these ports."""
+    """Yield the reasons why the server cannot become a node with this pyswarm version and these TCP ports."""
     if not facts.has_apt:
         yield (
             f"{facts.system or 'its distribution'} has no apt: use Debian or Ubuntu, or install pyswarm there by hand "
@@ -103,7 +109,10 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
     if needs_program(facts, version):
         yield from _installation_problems(facts, version)
     if facts.member is None and (taken := sorted(facts.listening.intersection(ports))):
-        yield f"another program listens on port {', '.join(map(str, taken))}: find it with `ss -ltnp` and stop it"
+        yield (
+            f"another program listens on port {', '.join(map(str, taken))}: stop it (`ss -ltnp` names it), or choose "
+            "other ports with --listen-addr, --api-port, --etcd-client-port and --etcd-peer-port"
+        )
 
 
 def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
@@ -114,8 +123,8 @@ def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
         )
     if facts.program and not facts.program.startswith(f"{HOME}/"):
         yield (
-            f"it has pyswarm {facts.version or 'of an unknown version'} in {facts.program}, and this machine has "
-            f"{version}: upgrade or uninstall that one"
+            f"the server has pyswarm {facts.version or 'of an unknown version'} in {facts.program}, and this client "
+            f"is {version}: upgrade or uninstall the server's"
         )
     if facts.occupied:
         yield f"{HOME} exists and is not an installation of pyswarm: move it away"

@@ -44,7 +44,7 @@ def socket_directory() -> Path:
 
 
 def _command_line(address: Address, *options: str) -> list[str]:
-    """$PYSWARM_SSH replaces `ssh`. Its options come first, so they take precedence."""
+    """Return the `ssh` command line. $PYSWARM_SSH replaces `ssh`; its options come first, so they take precedence."""
     try:
         program = shlex.split(os.environ.get("PYSWARM_SSH", "")) or ["ssh"]
     except ValueError as error:
@@ -56,7 +56,7 @@ def _command_line(address: Address, *options: str) -> list[str]:
 def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Stream) -> subprocess.Popen[bytes]:
     """Start a command on the server, with standard error on a pipe. `ssh` asks its questions on the terminal.
 
-    It does not receive Ctrl-C, because commands such as `compose up` still need the connection after that."""
+    `ssh` does not receive Ctrl-C, because commands such as `compose up` still need the connection after that."""
     line = [*_command_line(address), shlex.join(command)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
@@ -96,7 +96,7 @@ def _missing(program: str) -> MissingProgram:
 
 
 def log_in_again(address: Address) -> None:
-    """Make the next command open a new connection. Commands that use the current one continue."""
+    """Make the next command open a new SSH connection. Running commands keep the current one."""
     subprocess.run(_command_line(address, "-O", "stop"), capture_output=True, check=False)
 
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
+
+from cli.ssh.checks import Facts
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,24 +22,27 @@ class Rule:
 
 
 def ports(manager_ports: Sequence[int], data_path_port: int) -> list[str]:
-    """Return `port/protocol` of all that other nodes connect to. Workers get the managers' ports too, so that they can
-    be promoted."""
+    """Return the ports that other nodes connect to, as `port/protocol`. Workers open the managers' ports too, so that
+    they can be promoted."""
     tcp = (f"{port}/tcp" for port in (*manager_ports, data_path_port))
     return [*tcp, f"{data_path_port}/udp", f"{data_path_port + 1}/udp"]
 
 
-def rules(firewall: str, sources: Sequence[IPv4Network], needed: Sequence[str]) -> Iterator[Rule]:
-    """Yield the rules that admit the sources. They are never for everyone, because VXLAN has no authentication."""
-    for source in sources if firewall else ():
+def rules(facts: Facts, sources: Sequence[IPv4Network], needed: Sequence[str]) -> Iterator[Rule]:
+    """Yield the rules that let the source networks reach the needed ports of a server. The ports are never opened to
+    all addresses, because VXLAN has no authentication."""
+    for source in sources if facts.firewall else ():
         name = str(source.network_address if source.num_addresses == 1 else source)
         for port, _, protocol in (each.partition("/") for each in needed):
-            if firewall == "ufw":
+            if facts.firewall == "ufw":
                 rule = f"allow from {name} to any port {port} proto {protocol}"
                 yield Rule(f"ufw show added | grep -qF 'ufw {rule}'", f"ufw {rule}", f"ufw delete {rule}")
                 continue
             rich = (
                 f'rule family="ipv4" source address="{name}" port port="{port}" protocol="{protocol}" accept'
             )
-            for command in ("firewall-cmd", "firewall-cmd --permanent"):
+            # The zone of a packet depends on its source and its interface, so every zone in use gets the rule.
+            for zone, scope in itertools.product(facts.zones, ("", " --permanent")):
+                command = f"firewall-cmd{scope} --zone={shlex.quote(zone)}"
                 verbs = ("query", "add", "remove")
                 yield Rule(*(f"{command} --{verb}-rich-rule={shlex.quote(rich)}" for verb in verbs))

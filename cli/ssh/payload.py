@@ -1,7 +1,7 @@
 """Packs what a server needs to get this machine's version of pyswarm.
 
 pyswarm itself is pure Python, so its wheel fits every server. Each dependency is packed from this machine's
-installation too if it fits; the server's pip downloads the others, in the same versions."""
+installation too if it fits. The server's pip downloads the others, in the same versions if they exist for it."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Wheels:
             if name not in self._packed:
                 self._packed[name] = packing.repack(found, self._scratch)
         except (packing.Unpackable, FileNotFoundError):
-            return None  # not installed by pip, or not whole: the server downloads it
+            return None  # not installed by pip, or some files are missing: the server downloads it
         return self._packed[name]
 
 
@@ -66,7 +66,7 @@ def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distributio
 
 
 def fits(tag: str, facts: Facts) -> bool:
-    """Return whether a wheel with this tag is worth sending. The server's pip has the last word. Pure."""
+    """Return whether a wheel with this tag may fit the server. The server's pip makes the exact check. Pure."""
     _, abi, platform = tag.split("-")
     if platform == "any":
         return True

@@ -30,16 +30,16 @@ from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Node
 
 MOST_AT_ONCE = 8
-"""Workers that are installed at the same time."""
+"""The maximum number of workers that are installed concurrently."""
 _STEP = "pyswarm-step "
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """What `init` and `node add` have in common."""
+    """The options that `init` and `node add` have in common."""
 
     flags: Sequence[str]
-    """For `pyswarm init` or `pyswarm join` on the server."""
+    """The flags to pass to `pyswarm init` or `pyswarm join` on the server."""
     manager_ports: Sequence[int]
     open_to: Sequence[ipaddress.IPv4Network]
     """The networks to add firewall rules for."""
@@ -49,11 +49,13 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class _Job:
+    """The work for one server: install what is missing, then run `pyswarm ARGUMENTS`."""
+
     server: Server
     facts: Facts
     title: str
+    """The progress line for that command; "" if the server is already a node and is only started."""
     arguments: Sequence[str]
-    """Of the `pyswarm` command that ends the job."""
     stdin: str = ""
 
 
@@ -72,7 +74,7 @@ class _Progress:
 
 
 def init(app: App, address: Address, request: Request, *, context: str, data_path_port: int) -> None:
-    """Create a cluster on the server unless it manages one already, and make a context for it the current one."""
+    """Create a cluster on the server unless it already manages one, and switch to a context for that cluster."""
     context = context or re.sub(r"[^a-zA-Z0-9_.+-]", "-", address.host).strip("-_")
     is_new_context = _check_context(context, address)
     progress = _Progress()
@@ -89,7 +91,7 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     elif "--force-new-cluster" in request.flags:
         job = _Job(server, facts, "Recreating the cluster", ["init", *request.flags])
     needed = firewall.ports(request.manager_ports, data_path_port)
-    _provision([job], request, needed, progress, at_once=1)
+    _provision([job], request, needed, progress, concurrency=1)
     if is_new_context:
         context_store.create(
             context_store.Stored(context_store.Context(context, str(address)), b"", b"", b"")
@@ -129,15 +131,23 @@ def _check_context(name: str, address: Address) -> bool:
 
 
 def _advertised(server: Server, request: Request) -> list[str]:
-    """Return the flag that advertises the address at which SSH reached the server, unless the user chose one. Cloud
-    servers often have several, and `init` would refuse to choose."""
-    if any(flag.startswith("--advertise-addr=") for flag in request.flags):
+    """Return --advertise-addr unless the user gave it: the address to listen on, or else the one at which SSH reached
+    the server. Cloud servers often have several addresses, and `init` would refuse to choose."""
+    if _host_in(request, "--advertise-addr"):
         return []
+    if (listen := _host_in(request, "--listen-addr")) not in ("", "0.0.0.0"):
+        return [f"--advertise-addr={listen}"]
     try:
         ip = ipaddress.IPv4Address(server.ip)
     except ValueError:
         return []
     return [] if ip.is_loopback else [f"--advertise-addr={ip}"]
+
+
+def _host_in(request: Request, flag: str) -> str:
+    """Return the address or interface that the user gave with a flag, without its port; "" if there is none."""
+    values = (each.removeprefix(f"{flag}=") for each in request.flags if each.startswith(f"{flag}="))
+    return next(values, "").partition(":")[0]
 
 
 # ------------------------------------------------------------------------------ node add
@@ -169,7 +179,14 @@ async def _describe(client: Client) -> _Cluster:
 
 
 def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Request) -> None:
-    """Join the servers to the selected cluster. Those that are members already stay as they are."""
+    """Join the servers to the selected cluster. Servers that are already its nodes only get the firewall rules."""
+    addresses = [*dict.fromkeys(addresses)]
+    for flag in ("--advertise-addr", "--data-path-addr", "--listen-addr") if len(addresses) > 1 else ():
+        if (host := _host_in(request, flag)) != "0.0.0.0" and re.fullmatch(r"[0-9.]+", host):
+            raise Invalid(
+                f"{flag} {host} cannot be the address of several servers: name an interface, such as eth1, or add "
+                "the servers one at a time"
+            )
     cluster, progress = app.run(_describe), _Progress()
     if cluster.info.version != __version__:
         warn(
@@ -179,7 +196,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
     problems: list[str] = []
     targets = [address for pair in cluster.managers for address in pair]
     token = cluster.tokens.manager if role == "manager" else cluster.tokens.worker
-    for address in dict.fromkeys(addresses):
+    for address in addresses:
         server, facts = _examine(address, request, targets, progress)
         found = [*checks.problems(facts, __version__, request.manager_ports if role == "manager" else ())]
         if facts.member is None:
@@ -207,7 +224,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
     try:
         # Raft admits one new member at a time.
         _provision(
-            jobs, request, needed, progress, at_once=1 if role == "manager" else MOST_AT_ONCE, done=added
+            jobs, request, needed, progress, concurrency=1 if role == "manager" else MOST_AT_ONCE, done=added
         )
     finally:
         _remember(app, logins)
@@ -215,6 +232,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
 
 
 def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
+    """Return the reasons why a server cannot connect to the managers."""
     problems: list[str] = []
     for address in (each for pair in cluster.managers for each in pair):
         if address.startswith("127."):
@@ -230,7 +248,7 @@ def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
 
 
 async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None:
-    """Warn if overlay traffic does not pass between the nodes. Only their agents can send it."""
+    """Warn if overlay traffic does not pass between the nodes. The agents test this, so it follows the join."""
     from cli.machine import tunnels
 
     if new:
@@ -240,14 +258,14 @@ async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None
 
 
 def _remember(app: App, logins: dict[str, str]) -> None:
-    """Store the nodes' logins in the context, which fails over to them while they are managers."""
+    """Store the nodes' SSH addresses in the context, so that it can fail over to those that are or become managers."""
     if logins and not app.host and not app.is_local:
         context = app.context or context_store.current()
         known = known_nodes.load(context)
         known_nodes.save(context, replace(known, logins={**known.logins, **logins}))
 
 
-# ------------------------------------------------------------------------------ both
+# ------------------------------------------------------------------------------ shared steps
 
 
 def _examine(
@@ -280,7 +298,7 @@ def _provision(
     needed: Sequence[str],
     progress: _Progress,
     *,
-    at_once: int,
+    concurrency: int,
     done: Callable[[_Job], None] = lambda job: None,
 ) -> None:
     """Run all jobs, and raise the errors of those that failed."""
@@ -293,7 +311,7 @@ def _provision(
 
     def perform(job: _Job, its_files: dict[str, bytes]) -> None:
         address = job.server.address
-        archive = payload.archive(its_files, [*firewall.rules(job.facts.firewall, request.open_to, needed)])
+        archive = payload.archive(its_files, [*firewall.rules(job.facts, request.open_to, needed)])
         if its_files:
             progress(address, f"Sending pyswarm {__version__} ({human.binary_size(len(archive))})")
 
@@ -311,17 +329,17 @@ def _provision(
                 f"{error}.\nThe server finishes or undoes its changes by itself: run this command again"
             ) from None
         if job.server.sudo:
-            connection.log_in_again(address)  # a login gets its groups when it begins
+            connection.log_in_again(address)  # the new group applies only to a new login
         done(job)
 
-    pool = ThreadPoolExecutor(at_once)
+    pool = ThreadPoolExecutor(concurrency)
     try:
         errors = [
             each.exception()
             for each in [pool.submit(perform, *pair) for pair in zip(jobs, files, strict=True)]
         ]
     except KeyboardInterrupt:
-        warn("\nWaiting for the servers that have begun to finish or undo their changes")
+        warn("\nInterrupted. Waiting for the running installations to finish or to be undone")
         raise
     finally:
         pool.shutdown(cancel_futures=True)
@@ -330,7 +348,7 @@ def _provision(
 
 
 def _advise_on_firewalls(jobs: Sequence[_Job], request: Request, needed: Sequence[str]) -> None:
-    """Say which ports must be open, unless rules for them are being added everywhere."""
+    """Print the ports that must be open, unless every server gets firewall rules for them."""
     if request.open_to and all(job.facts.firewall for job in jobs):
         return
     warn(f"Firewalls must let the nodes reach each other on {', '.join(needed)}.")

@@ -44,7 +44,7 @@ def _copy(source: int, sink: int) -> None:
             while data:
                 data = data[os.write(sink, data) :]
     except OSError:
-        return  # one end is gone, which the other sees when this process exits
+        return  # one end has closed; the other one notices when this process exits
 
 
 if __name__ == "__main__":

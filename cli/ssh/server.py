@@ -22,6 +22,7 @@ _WHO = (
     "elif sudo -k -n true 2> /dev/null; then way=sudo; else way=password; fi; "
     'echo; echo "$way $(id -un) $SSH_CONNECTION"'
 )
+"""Prints how the login can become root, its user name, and the addresses of the connection."""
 _SUDO_WITH_PASSWORD = ("sudo", "-k", "-S", "-p", "")
 """With -k, sudo reads the password even if it has a cached one, so the line never reaches the command."""
 
@@ -30,6 +31,8 @@ AskPassword = Callable[[Address], str]
 
 @dataclass(frozen=True, slots=True)
 class Server:
+    """A login on a server, with the means to become root."""
+
     address: Address
     login: str
     """The user that `ssh` logs in as."""
@@ -80,12 +83,13 @@ class Server:
 
 
 def _feed(pipe: IO[bytes], *parts: bytes) -> None:
-    with contextlib.suppress(BrokenPipeError), pipe:  # the exit code tells why it stopped reading
+    with contextlib.suppress(BrokenPipeError), pipe:  # the command has exited, and its exit code says why
         pipe.writelines(parts)
 
 
 def log_in(address: Address, ask_password: AskPassword) -> Server:
-    """Connect, and find out how to become root. Raises PermissionDenied if there is no way, and Unavailable."""
+    """Connect, and find out how to become root. Raises PermissionDenied if the login cannot, and Unavailable if the
+    connection fails."""
     found = connection.run(address, ["sh", "-c", _WHO])
     words = (found.stdout.splitlines() or [""])[-1].split()
     if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):

@@ -2,6 +2,7 @@
 # and calls `probe`, `provision` or `backup`. It needs only bash and what every Debian system has.
 set -u
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+unset LANGUAGE # ufw would translate its output despite LC_ALL
 umask 022
 cd /
 home=/opt/pyswarm
@@ -21,14 +22,19 @@ firewall() {
     fi
 }
 
+# Prints the firewalld zones in which a packet can arrive: the default zone, and those with an interface or a source.
+firewalld_zones() {
+    { firewall-cmd --get-default-zone && firewall-cmd --get-active-zones; } | awk '/^[^ ]/ { print $1 }' | sort -u | xargs
+}
+
 # ------------------------------------------------------------------------------ probe
 
 fact() { printf 'pyswarm-fact %s %s\n' "$1" "$2"; }
 
 # probe [HOST:PORT...]: prints facts about this machine, and whether it reaches the addresses. Changes nothing.
 probe() {
-    local address place program error
-    # An earlier run may have lost its connection and still be at work.
+    local address place program error active
+    # An earlier run may have lost its connection and still be running.
     [ ! -e /run/pyswarm-install.lock ] || flock /run/pyswarm-install.lock true
     fact system "$(. /etc/os-release && echo "${ID:-} ${VERSION_ID:-}")"
     fact apt "$(command -v apt-get)"
@@ -40,7 +46,9 @@ probe() {
         fact free "$(df --output=avail -B1 "$place" | tail -n 1) $place"
     done
     fact listening "$(cat /proc/net/tcp /proc/net/tcp6 2> /dev/null | awk '$4 == "0A" { printf "%s ", $2 }')"
-    fact firewall "$(firewall)"
+    active=$(firewall)
+    fact firewall "$active"
+    [ "$active" != firewalld ] || fact zones "$(firewalld_zones)"
     if program=$(installed); then
         fact program "$(readlink -f "$program")"
         fact version "$("$program" --version 2> /dev/null)"
@@ -69,9 +77,10 @@ must() {
     }
 }
 
-# Registers a command that takes back a change. They run in reverse order.
+# Registers a command that undoes a change. After a failure, these commands run in reverse order.
 on_failure() { undo=("$(printf '%q ' "$@")" "${undo[@]}"); }
 
+# Runs when `provision` exits: undoes the changes if it failed, and deletes the temporary files.
 finish() {
     local code=$? command
     # A machine that has become a node keeps its installation, whatever failed afterwards.
@@ -84,19 +93,40 @@ finish() {
     rm -rf "$work"
 }
 
-package_list() { dpkg-query -W -f '${db:Status-Status} ${binary:Package}\n' | awk '$1 != "not-installed" { print $2 }' | sort; }
+package_list() { dpkg-query -W -f '${db:Status-Status} ${Package}\n' | awk '$1 != "not-installed" { print $2 }' | sort -u; }
+
+apt_is_busy() { lslocks --noheadings --notruncate --output PATH 2> /dev/null | grep -qE '^/var/(lib|cache)/(apt|dpkg)/'; }
+
+# A new server usually runs cloud-init or unattended-upgrades in its first minutes, and they hold apt's locks.
+wait_for_apt() {
+    local deadline=$((SECONDS + 600))
+    apt_is_busy || return 0
+    step "Waiting for another package installation to finish"
+    while apt_is_busy && [ $SECONDS -lt $deadline ]; do sleep 1; done
+}
 
 install_packages() {
-    local missing code added drop_in=/etc/systemd/system/etcd.service.d/pyswarm.conf
+    local missing code added service drop_in
     missing=$(bash "$work/install-deps.sh" --missing)
     [ -n "$missing" ] || return 0
+    wait_for_apt
     step "Installing packages: $missing"
-    [ -e "${drop_in%/*}" ] || on_failure rm -rf "${drop_in%/*}"
-    [ -e $drop_in ] || on_failure rm -f $drop_in
-    package_list > "$work/packages"
-    (must bash "$work/install-deps.sh")
+    for service in etcd haproxy; do
+        drop_in=/etc/systemd/system/$service.service.d/pyswarm.conf
+        [ -e "${drop_in%/*}" ] || on_failure rm -rf "${drop_in%/*}"
+        [ -e $drop_in ] || on_failure rm -f $drop_in
+    done
+    package_list > "$work/before"
+    # The hook lists what this apt installs. What another one installs meanwhile, such as a kernel, must not be undone.
+    touch "$work/unpacked"
+    cat > "$work/apt.conf" <<END
+DPkg::Lock::Timeout "600";
+DPkg::Pre-Install-Pkgs { "xargs -r -I DEB dpkg-deb --field DEB Package >> $work/unpacked"; };
+END
+    # Ubuntu's needrestart would restart the server's other services.
+    (must env APT_CONFIG="$work/apt.conf" NEEDRESTART_SUSPEND=1 bash "$work/install-deps.sh")
     code=$?
-    mapfile -t added < <(package_list | comm -13 "$work/packages" -)
+    mapfile -t added < <(sort -u "$work/unpacked" | comm -23 - "$work/before")
     [ ${#added[@]} = 0 ] || on_failure env DEBIAN_FRONTEND=noninteractive dpkg --purge "${added[@]}"
     [ $code = 0 ] || exit 1
 }
@@ -115,28 +145,33 @@ install_program() {
     # The wheel stays, because the instructions for adding a node by hand name it.
     must mv "$work"/pyswarm-*.whl $home
     wheel=$(echo $home/pyswarm-*.whl)
-    pip+=(--only-binary :all: --find-links "$work" --constraint "$work/constraints.txt")
+    pip+=(--only-binary :all: --find-links "$work")
     # This attempt uses only the wheels that were sent, whatever the machine's pip.conf says.
     if ! PIP_CONFIG_FILE=/dev/null "${pip[@]}" --no-index "$wheel" > /dev/null 2>&1 9>&-; then
         step "Downloading the Python packages for this machine's Python and architecture"
-        must "${pip[@]}" --retries 2 "$wheel"
+        if ! "${pip[@]}" --retries 2 --constraint "$work/constraints.txt" "$wheel" > /dev/null 2>&1 9>&-; then
+            # The client's versions may need a newer Python, or have no wheel for this one.
+            step "Trying the other versions of those packages that pyswarm supports"
+            must "${pip[@]}" --retries 2 "$wheel"
+        fi
     fi
-    # Unlike pip, this uses all cores and leaves out the libraries' tests. What it cannot compile is never imported.
+    # Unlike pip, this uses all cores and skips the libraries' tests. Errors are ignored, as pip ignores them.
     $home/bin/python -m compileall -q -j 0 -x /tests/ $home/lib > /dev/null 2>&1 9>&-
     link $home/bin/pyswarm /usr/local/bin/pyswarm
-    install_docker_stand_in
+    install_docker_shim
     sync -f $home
     rm $home/incomplete
 }
 
+# link TARGET NAME: creates a symbolic link, unless NAME exists.
 link() {
     [ ! -e "$2" ] && [ ! -L "$2" ] || return 0
     must ln -s "$1" "$2"
     on_failure rm "$2"
 }
 
-# `docker -H ssh://...` runs `docker system dial-stdio` here. The stand-in gives way to a Docker installed later.
-install_docker_stand_in() {
+# `docker -H ssh://...` runs `docker system dial-stdio` here. The shim defers to a Docker that is installed later.
+install_docker_shim() {
     ! command -v docker > /dev/null || return 0
     must install -m 755 "$work/docker" $home/bin/docker
     link $home/bin/docker /usr/local/bin/docker
@@ -144,16 +179,17 @@ install_docker_stand_in() {
 
 # Each line of the file `firewall` has three commands: one checks for a rule, one adds it, one deletes it.
 open_firewall() {
-    local check add delete said=""
+    local check add delete announced=""
     while IFS=$'\t' read -r check add delete; do
         sh -c "$check" < /dev/null > /dev/null 2>&1 && continue
-        [ -n "$said" ] || step "Adding firewall rules"
-        said=yes
+        [ -n "$announced" ] || step "Adding firewall rules"
+        announced=yes
         must sh -c "$add" < /dev/null
         on_failure sh -c "$delete"
     done < "$work/firewall"
 }
 
+# grant_access LOGIN: lets the login use the manager's socket without sudo.
 grant_access() {
     getent group pyswarm > /dev/null || { must groupadd --system pyswarm && on_failure groupdel pyswarm; }
     [ "$1" != root ] && [[ " $(id -nG "$1") " != *" pyswarm "* ]] || return 0
@@ -164,8 +200,8 @@ grant_access() {
 
 # provision LOGIN TITLE ARGUMENT...: installs what is missing, then runs `pyswarm ARGUMENT...`.
 # Standard input has one line for that command, then a tar archive of the files (see payload.py).
-# Nothing changes until all of it has arrived. From then on, this ends in a node or undoes its changes, with or without
-# the client.
+# Nothing changes until all of it has arrived. From then on, this either succeeds or undoes its changes, even if the
+# connection is lost.
 provision() {
     local login=$1 title=$2 input program
     shift 2

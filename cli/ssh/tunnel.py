@@ -32,8 +32,8 @@ _CHUNK = 256 * 1024
 
 
 class Tunnel:
-    """Opens connections to a manager. `addresses` is the order in which they are tried, so the first is the one in
-    use."""
+    """Opens connections to a manager. `addresses` is the order in which they are tried, and the one that
+    answered last moves to the front."""
 
     def __init__(
         self,
@@ -82,7 +82,7 @@ class Tunnel:
             _end(self._processes.pop())
 
     def dial(self) -> socket.socket:
-        """Return a new connection to a manager. Raises Unavailable with the reason of each."""
+        """Return a new connection to a manager. Raises Unavailable with each manager's error."""
         errors: list[PyswarmError] = []
         for address in tuple(self.addresses):
             try:
@@ -122,7 +122,7 @@ class Tunnel:
         return ours
 
     def _serve(self, listener: socket.socket, first: socket.socket) -> None:
-        """Connect gRPC to a manager whenever it asks. It keeps one connection, and asks again when that is lost."""
+        """Forward each connection that gRPC makes to a manager. gRPC keeps one open, and reconnects when it is lost."""
         ready = [first]
         with first, contextlib.suppress(OSError):
             while True:

@@ -26,6 +26,15 @@ rm -f /etc/apt/sources.list.d/*
 echo 'deb [trusted=yes] file:/srv/repository ./' > /etc/apt/sources.list
 """
 """Makes apt install one of pyswarm's packages, from a repository on the server."""
+_BUSY_APT = r"""
+set -e
+sed -i s/wireguard-tools/unattended/ /srv/package/DEBIAN/control
+dpkg-deb --build /srv/package /srv/unattended.deb
+echo 'APT::Update::Post-Invoke { "dpkg -i /srv/unattended.deb"; };' > /etc/apt/apt.conf.d/unattended
+hold='import fcntl, signal; f = open("/var/lib/apt/lists/lock", "w"); fcntl.lockf(f, fcntl.LOCK_EX); signal.pause()'
+systemd-run --unit=holder /usr/bin/python3 -c "$hold"
+"""
+"""Like unattended-upgrades: holds a lock of apt's, and later installs a package while pyswarm's are installed."""
 
 
 @pytest.fixture
@@ -53,6 +62,20 @@ def test_a_failure_leaves_the_server_as_it_was(site: Site) -> None:
     assert "Installing packages: wireguard-tools" in failed and "--default-addr-pool nonsense" in failed
     assert traces(server) == before
     assert site.pyswarm("context ls -q") == "default\n"
+
+
+def test_another_package_installation_is_awaited_and_not_undone(site: Site) -> None:
+    site.start(servers=1)
+    (server,) = site.servers
+    server.run("bash", "-c", _WITHOUT_A_PACKAGE + _BUSY_APT)
+    until(lambda: "/var/lib/apt/lists/lock" in server.run("lslocks", "--notruncate"), "the lock is held")
+    before = traces(server)
+    with site.popen("pyswarm", "init", "ssh://root@server1", "--default-addr-pool", "nonsense") as init:
+        assert init.stderr is not None
+        assert any("Waiting for another package installation" in line for line in init.stderr)
+        server.run("systemctl", "stop", "holder")
+        assert "--default-addr-pool nonsense" in init.stderr.read()
+    assert set(traces(server)) ^ set(before) == {"installed unattended"}
 
 
 @pytest.mark.parametrize(

@@ -12,10 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from cli import endpoint
+from cli import context_store, endpoint
+from cli.app import App
 from cli.compose.polled_tree import PolledTree
 from cli.known_nodes import KnownNodes
-from cli.ssh import address, checks, connection, firewall, payload
+from cli.ssh import address, checks, connection, firewall, payload, provisioning, server
 from cli.ssh.address import Address
 from cli.ssh.checks import Facts, Membership
 from manager.engine_sockets import link_default_socket, unlink_default_socket
@@ -114,7 +115,7 @@ def test_facts_are_read_from_the_probe() -> None:
         (replace(FRESH, free={"/opt": 10**8}), "/opt has 95.37MiB free"),
         (replace(FRESH, listening=frozenset({2377})), "listens on port 2377"),
         (replace(FRESH, occupied=True), "is not an installation"),
-        (replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", version="0.2.0"), "it has pyswarm 0.2.0"),
+        (replace(FRESH, program="/usr/lib/pyswarm/bin/pyswarm", version="0.2.0"), "server has pyswarm 0.2.0"),
     ],
 )
 def test_each_check_names_its_problem(facts: Facts, problem: str) -> None:
@@ -132,13 +133,73 @@ def test_a_node_keeps_its_version_and_its_ports() -> None:
 
 def test_firewall_rules_admit_only_the_given_sources() -> None:
     sources = [IPv4Network("10.0.0.7")]
-    assert [rule.add for rule in firewall.rules("ufw", sources, firewall.ports([2377], 4789))] == [
+    assert [
+        rule.add for rule in firewall.rules(Facts(firewall="ufw"), sources, firewall.ports([2377], 4789))
+    ] == [
         f"ufw allow from 10.0.0.7 to any port {port} proto {protocol}"
         for port, protocol in ((2377, "tcp"), (4789, "tcp"), (4789, "udp"), (4790, "udp"))
     ]
-    now, permanent = firewall.rules("firewalld", sources, ["2377/tcp"])
-    assert 'source address="10.0.0.7"' in now.add and "--permanent" in permanent.add
-    assert not list(firewall.rules("", sources, ["2377/tcp"]))
+    assert not list(firewall.rules(Facts(), sources, ["2377/tcp"]))
+
+
+def test_firewalld_gets_a_runtime_and_a_permanent_rule_in_every_zone_in_use() -> None:
+    facts = checks.parse(["pyswarm-fact firewall firewalld", "pyswarm-fact zones internal public"])
+    rule = """--add-rich-rule='rule family="ipv4" source address="10.0.0.7" port port="2377" protocol="tcp" accept'"""
+    assert [each.add for each in firewall.rules(facts, [IPv4Network("10.0.0.7")], ["2377/tcp"])] == [
+        f"firewall-cmd{scope} --zone={zone} {rule}"
+        for zone in ("internal", "public")
+        for scope in ("", " --permanent")
+    ]
+
+
+def test_the_firewall_is_detected_in_any_language() -> None:
+    """ufw takes its language from $LANGUAGE, whatever $LC_ALL says."""
+    script = Path(server.__file__).with_suffix(".sh")
+    ufw = 'ufw() { [ -n "${LANGUAGE:-}" ] && echo "Status: Aktiv" || echo "Status: active"; }'
+    command = ["env", "LANGUAGE=de", "bash", "-c", f'{ufw}; . "$0"; firewall', script]
+    assert subprocess.check_output(command, text=True) == "ufw\n"
+
+
+def request(*flags: str) -> provisioning.Request:
+    return provisioning.Request(flags=flags, manager_ports=(), open_to=(), ask_password=str)
+
+
+@pytest.mark.parametrize(
+    ("flag", "added"),
+    [
+        ("--listen-addr=0.0.0.0:2387", ["--advertise-addr=203.0.113.1"]),
+        ("--listen-addr=10.0.0.1:2387", ["--advertise-addr=10.0.0.1"]),
+        ("--advertise-addr=eth1", []),
+    ],
+)
+def test_a_new_manager_advertises_an_address_at_which_it_listens(flag: str, added: list[str]) -> None:
+    reached = server.Server(Address("server1"), "root", "203.0.113.1")
+    assert provisioning._advertised(reached, request(flag)) == added
+
+
+def test_several_servers_cannot_get_the_same_address() -> None:
+    with pytest.raises(Invalid, match="cannot be the address of several servers"):
+        servers = [Address("a.invalid"), Address("b.invalid")]
+        provisioning.add_nodes(App(), servers, "worker", request("--advertise-addr=10.0.0.2"))
+
+
+def test_stray_and_damaged_files_do_not_break_the_other_contexts(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path))
+    monkeypatch.delenv("PYSWARM_CONTEXT", raising=False)
+    place = tmp_path / "contexts"
+    (place / "prod").mkdir(parents=True)
+    for name in (".DS_Store", "prod/cert.pem"):  # from macOS's Finder, and from an interrupted import
+        (place / name).touch()
+    assert context_store.names() == ["default"]
+    context_store.create(context_store.Stored(context_store.Context("prod", "ssh://a"), b"", b"", b""))
+    assert not context_store.has_certificate("prod")
+    (place / "prod/meta.json").write_text("{")
+    with pytest.raises(Invalid, match=r"meta\.json is damaged"):
+        context_store.load("prod")
+    context_store.remove("prod")
+    assert context_store.names() == ["default"]
 
 
 @pytest.mark.parametrize(
