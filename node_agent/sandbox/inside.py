@@ -1,7 +1,7 @@
 """Runs one build inside the sandbox, using the agent's build code and the sandbox's own image store.
 
 The request and the registry settings are read from standard input. The build's output goes to standard
-output, and an error to standard error. The build context and the resulting image are archives in `WORK`.
+output, and an error to standard error. The context is an archive in `WORK`, and the image is saved in `STORE`.
 """
 
 from __future__ import annotations
