@@ -74,6 +74,8 @@ class Worker:
         self._options = options or WorkerOptions()
         self._records = Records(paths)
         self._dependencies = Dependencies(owner=self._owner)
+        self.run_watchers: set[Callable[[str], None]] = set()
+        """See `NodeContext.run_watchers`."""
         self._context = NodeContext(
             paths=paths,
             node=node,
@@ -87,6 +89,7 @@ class Worker:
             records=self._records,
             slots=asyncio.Semaphore(self._options.parallel_starts or 2 * (os.cpu_count() or 1)),
             dependencies=self._dependencies,
+            run_watchers=self.run_watchers,
             managers=managers,
         )
         self._supervisors: dict[str, Supervisor] = {}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -108,6 +108,8 @@ class NodeContext:
     slots: asyncio.Semaphore
     """Limits how many containers are prepared or started at the same time."""
     dependencies: Dependencies
+    run_watchers: Collection[Callable[[str], None]]
+    """Called before a container's processes start or resume, with the id of its task or standalone container."""
     managers: ManagerLink | None = None
     """Reports whether the managers are reachable, so that the node can restart containers itself when they
     are not. If None, only the managers restart tasks.

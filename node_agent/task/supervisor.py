@@ -91,6 +91,7 @@ class Supervisor:
         self._records, self._report, self._slots = context.records, context.report, context.slots
         self._dependencies = context.dependencies
         self._managers = context.managers
+        self._run_watchers = context.run_watchers
         self._crashes = task.backoff
         """Consecutive failures, for the backoff between restarts without managers."""
         self._preparation = Preparation(context)
@@ -336,9 +337,14 @@ class Supervisor:
         """Start the container's process. Returns the time just before the start, which clients use as `since` for
         logs."""
         before = self._clock.now()
+        self._announce_run()
         await self._runtime.start(self.id)
         self.container = "started"
         return before
+
+    def _announce_run(self) -> None:
+        for watcher in self._run_watchers:
+            watcher(self.task.layer or self.id)
 
     def _readiness(self) -> opening.ReadinessProbe | None:
         return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
@@ -371,6 +377,8 @@ class Supervisor:
     async def _pause(self, paused: bool) -> None:
         if paused:
             self._moving.clear()
+        else:
+            self._announce_run()
         try:
             await self._runtime.pause(self.id, paused)
             self._set(self.status.state, paused=paused)

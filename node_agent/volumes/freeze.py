@@ -33,6 +33,8 @@ class Worker(Protocol):
     Each raises NotFound for a task that is not running on this node.
     """
 
+    run_watchers: set[Callable[[str], None]]
+
     async def pause(self, task_id: str, paused: bool) -> None: ...
 
     async def thaw(self, task_id: str) -> None: ...
@@ -81,7 +83,8 @@ class VolumeFreezer:
         with the length of the pause in seconds.
 
         All `before` hooks run first. Freezes that involve the same container run one at a time, including
-        their hooks. Raises Invalid when a hook fails or the freeze takes too long.
+        their hooks. Raises Invalid when a hook fails or the freeze takes too long, and Conflict when a container
+        may have written to a volume meanwhile: because it started, or was unpaused in order to be stopped.
         """
         users = {name: self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
@@ -133,16 +136,26 @@ class VolumeFreezer:
                 frozen.remove(task)
             return task in frozen
 
+        writers: list[str] = []
+
+        def note_run(user: str) -> None:
+            if any(user in self._users(name) for name in names):
+                writers.append(user)
+
+        self._worker.run_watchers.add(note_run)
         try:
             for task in tasks:
                 await freeze(task)
             yield
-            for task in {task for name in names for task in self._tasks(name)} - set(frozen):
-                if await freeze(task):
-                    raise Conflict(
-                        "a container started during the snapshot and may have written to the volume"
-                    )
+            # These were still starting when the freeze began, and could not be paused.
+            late = {task for name in names for task in self._tasks(name)} - set(frozen)
+            writers += [task for task in late if await freeze(task)]
+            if writers:
+                raise Conflict(
+                    "a container started, stopped or resumed during the snapshot, and may have written to the volume"
+                )
         finally:
+            self._worker.run_watchers.remove(note_run)
             await unbroken(self._unpause(frozen))
             mark.unlink(missing_ok=True)
 

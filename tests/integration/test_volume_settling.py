@@ -145,6 +145,7 @@ def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> No
 class Worker:
     def __init__(self) -> None:
         self.said: list[str] = []
+        self.run_watchers = set()
 
     async def pause(self, task_id: str, paused: bool) -> None:
         if task_id == "gone":

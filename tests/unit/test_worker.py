@@ -18,6 +18,7 @@ from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import Stopping
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.preparation import generic_resources
+from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotFound
@@ -853,3 +854,31 @@ async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stop
         assert not (await bench.reaches("t1", S.SHUTDOWN)).paused
         journal = bench.machine.journal
         assert journal.index("resume t1") < journal.index("kill t1 SIGTERM")
+
+
+@pytest.mark.parametrize("change", ["stop", "unpause", "start and stop another"])
+async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
+    bench: Bench, tmp_path: Path, change: str
+) -> None:
+    users = ["t1"]
+    async with bench.agent() as worker:
+        freezer = VolumeFreezer(tmp_path / "frozen", lambda name: users, worker)
+        await worker.apply(full(task()))
+        await bench.reaches("t1", S.RUNNING)
+        async with freezer.hold({"data": FreezeHooks()}):
+            await worker.apply(delta(task("unrelated")))
+            await bench.reaches("unrelated", S.RUNNING)
+
+        with pytest.raises(Conflict, match="during the snapshot"):
+            async with freezer.hold({"data": FreezeHooks()}):
+                if change == "unpause":
+                    await worker.pause("t1", False)
+                else:
+                    stopped = "t1" if change == "stop" else "t2"
+                    if stopped == "t2":
+                        users.append("t2")
+                        await worker.apply(delta(task("t2")))
+                        await bench.reaches("t2", S.RUNNING)
+                    await worker.apply(delta(replace(task(stopped), desired_state=S.SHUTDOWN)))
+                    await bench.reaches(stopped, S.SHUTDOWN)
+                    users.remove(stopped)

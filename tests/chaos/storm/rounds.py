@@ -227,6 +227,11 @@ class Storm:
         disks.fill(machine)
         time.sleep(self._rng.uniform(5.0, 15.0))
         disks.free(machine)
+        until(
+            lambda: not any(each.severe for each in self._swarm.nodes()[machine.name].description.findings),
+            f"{machine.name} no longer reports a full disk",
+            PATIENCE,
+        )
 
     @contextmanager
     def _losing_node(self, service: str, *, wait_for_copies: bool = True) -> Iterator[Machine]:
