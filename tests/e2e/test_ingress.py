@@ -1,7 +1,7 @@
 """Domains in a lab of three nodes: each proxy reaches each task, and no request is lost while services and nodes
 change.
 
-`make test-ingress` repeats the changes for ten minutes."""
+The changes are repeated for two minutes, or for ten by `make test-ingress`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-SECONDS = duration(os.environ.get("PYSWARM_TRAFFIC_FOR", "0s"))
+SECONDS = duration(os.environ.get("PYSWARM_TRAFFIC_FOR", "2m"))
 SHOP, STEADY = "shop.internal", "steady.internal"
 HOST_FILES = [path for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
 APP = {
@@ -174,15 +174,16 @@ def test_no_request_fails_while_services_and_nodes_change(swarm: LabCluster) -> 
     swarm.cli("service", "update", "--domain", f"{STEADY},tls=off", "shop_steady")
     for machine in machines:
         until(lambda machine=machine: get(machine, STEADY), f"{machine.name} serves the added domain")
-    end, rounds = time.monotonic() + SECONDS, 0
+    start, rounds = time.monotonic(), 0
     with Traffic([machine.address for machine in machines], SHOP, steady_host=STEADY) as traffic:
         traffic.check("the start")
-        while not rounds or time.monotonic() < end:
+        while not rounds or time.monotonic() < start + SECONDS:
             rounds += 1
             for step in changes(swarm, str(rounds)):
                 traffic.check(step)
     assert not traffic.failures
-    print(f"{rounds} rounds, {traffic.done.total()} requests and messages, none failed")
+    seconds = time.monotonic() - start
+    print(f"{rounds} rounds in {seconds:.0f} s, {traffic.done.total()} requests and messages, none failed")
 
 
 def changes(swarm: LabCluster, version: str) -> Iterator[str]:
