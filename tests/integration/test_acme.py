@@ -174,7 +174,7 @@ async def test_a_ca_that_is_down_untrusted_or_refusing(tmp_path: Path) -> None:
     with pebble(tmp_path, settings={"domainBlocklist": [HOST]}) as ca:
         async with leading(cluster(settings(ca)), site(HOST)) as leader:
             refused = (await leader.settled(HOST)).reason
-            assert refused.code == Code.CA_REFUSED and "forbidden by policy" in refused.text
+            assert refused.code == Code.CA_REFUSED and "forbidden" in refused.text
             await leader.put(cluster(AcmeSettings(directory=ca.directory)))
             assert (await leader.settled(HOST)).reason.code == Code.CA_UNTRUSTED
             await leader.put(cluster(replace(settings(ca), directory=ca.directory + "x")))

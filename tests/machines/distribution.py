@@ -14,6 +14,7 @@ from pathlib import Path
 
 from packaging.requirements import Requirement
 
+from pyswarm import __version__
 from tests.lane import LANE
 from tests.machines import packages
 from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
@@ -79,7 +80,12 @@ def main() -> int:
     parser.add_argument("debian", type=int, choices=releases)
     parser.add_argument("pytest", nargs=argparse.REMAINDER, help="replaces the default choice of tests")
     options = parser.parse_args()
-    root = _root(releases[options.debian], lowest=options.lowest)
+    debian = releases[options.debian]
+    root = _root(debian, lowest=options.lowest)
+    # The checkout is only on the path, and `pyswarm init` looks up its installed version.
+    metadata = root / f"opt/venv/lib/python{debian.python}/site-packages/pyswarm.dist-info/METADATA"
+    metadata.parent.mkdir(exist_ok=True)
+    metadata.write_text(f"Metadata-Version: 2.1\nName: pyswarm\nVersion: {__version__}\n")
     script = f"""
         cd /src
         export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
