@@ -65,20 +65,16 @@ def _proc_strings(pid: int, name: str) -> Sequence[str]:
 def main() -> None:
     agent = agent_of(os.getpid())
     directory = agent.seen(f"{agent.state}/program")
+    command = [agent.command[0], "-I", f"{agent.state}/program/program.pyz", f"{agent.state}/program"]
     if sys.argv[1] == "check":
         _write_job(agent, directory)
-    program = f"{agent.state}/program/program.pyz"
-    command = [agent.command[0], "-I", program, f"{agent.state}/program"]
-    if sys.argv[1] == "check":
-        raise SystemExit(
-            subprocess.run(
-                _in_namespaces(agent, [*command, "check"]), env=agent.environment, check=False
-            ).returncode
-        )
+        raise SystemExit(_run(agent, [*command, "check"]))
     if agent.seen("/run/systemd/system").is_dir():
-        command = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command]
-    else:
-        _join_groups(agent)
+        # Wait until systemd has started the unit: systemd-run itself is killed when this container exits.
+        raise SystemExit(
+            _run(agent, ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command])
+        )
+    _join_groups(agent)
     with (directory / "log").open("ab") as log:
         subprocess.Popen(
             _in_namespaces(agent, command),
@@ -88,6 +84,10 @@ def main() -> None:
             stderr=log,
             start_new_session=True,
         )
+
+
+def _run(agent: Agent, command: Iterable[str]) -> int:
+    return subprocess.run(_in_namespaces(agent, command), env=agent.environment, check=False).returncode
 
 
 def _in_namespaces(agent: Agent, command: Iterable[str]) -> Sequence[str]:
