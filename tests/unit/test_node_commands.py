@@ -110,7 +110,7 @@ def test_each_command_has_exactly_one_handler() -> None:
     config: Any = SimpleNamespace(state=Path())
     rooms = (
         ImageCommands(nothing, Path(), list, nothing, Path),
-        SandboxedBuilds(config, nothing, nothing, nothing),
+        SandboxedBuilds(config, *[nothing] * 5),
         VolumeCommands(nothing, nothing, nothing),
         DockerCommands(Path(), nothing, nothing),
         MachineCommands(nothing, nothing, nothing),
