@@ -46,7 +46,7 @@ def clearly_above(errors: int, requests: int, limit: float) -> bool:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
 class CanaryJudge:
     reports: Mapping[str, ProxyReport]
     """The latest report of each node's proxy, which the caller keeps current."""
