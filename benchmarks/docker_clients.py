@@ -29,7 +29,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import docker
 
-from tests.clients.play import Engine, environment, furnish
+from tests.clients.play import Engine, environment, load_images
 from tests.compose.differ import oracle
 from tests.dockerd import dockerd, namespace
 from tests.e2e.cluster import Cluster, until
@@ -136,7 +136,7 @@ SLOW = ("cp", "logs", "build")
 
 
 def _prepare(side: Side, wanted: list[str]) -> None:
-    furnish(side.engine, side.directory, reapers=False)
+    load_images(side.engine, side.directory, reapers=False)
     for number in range(CONTAINERS if any("ps" in each for each in wanted) else 1):
         side("run", "--detach", "--name", f"idle{number + 1}", *SLEEP)
     if any("service ls" in each for each in wanted):

@@ -69,7 +69,7 @@ class MemoryServer:
         self._news = asyncio.Event()
         self._leases = 0
 
-    # -------------------------------------------------------------------------------- for tests to turn
+    # ---------------------------------------------------------------------------------- fault injection
 
     def compact(self, revision: int) -> None:
         """Forget the changes before `revision`."""
@@ -169,7 +169,7 @@ class MemoryServer:
         self._objects[kind, id] = obj
         return Event(kind, id, obj)
 
-    # ------------------------------------------------------------------------------------ what is new
+    # --------------------------------------------------------------------------- change notifications
 
     def _announce(self) -> None:
         news, self._news = self._news, asyncio.Event()
@@ -212,7 +212,7 @@ class MemoryStore:
         self._refusals: list[Exception] = []
         self._mine: list[_Candidate] = []
 
-    # -------------------------------------------------------------------------------- for tests to turn
+    # ---------------------------------------------------------------------------------- fault injection
 
     def cut(self) -> None:
         """Lose the connection: calls fail, watches stall, and leases run out after their time."""

@@ -73,7 +73,7 @@ def play(day: str, engine: Engine, directory: Path, *, seconds: float = 280) -> 
     if wants:
         subprocess.run([HERE / "install.sh", wants], check=True)
     directory.mkdir(parents=True)
-    furnish(engine, directory, reapers="testcontainers" in day)
+    load_images(engine, directory, reapers="testcontainers" in day)
     program, *arguments = command
     (directory / "work").mkdir()
     done = subprocess.run(
@@ -124,7 +124,7 @@ def environment(engine: Engine, directory: Path) -> dict[str, str]:
     }
 
 
-def furnish(engine: Engine, directory: Path, *, reapers: bool) -> None:
+def load_images(engine: Engine, directory: Path, *, reapers: bool) -> None:
     """Load the images that the sessions need."""
     client = docker.DockerClient(base_url=engine.address, timeout=120)
     try:

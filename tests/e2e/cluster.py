@@ -163,7 +163,7 @@ class Cluster:
 
         self.ask(go)
 
-    # ------------------------------------------------------------------------------ behind it
+    # ----------------------------------------------------------- inspecting the node directly
 
     def pid(self, daemon_name: str) -> int:
         """Return the pid of the supervisor, manager, agent or etcd."""

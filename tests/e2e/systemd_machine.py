@@ -74,7 +74,7 @@ class SystemdMachine:
                 (top / self._group).rmdir()
         shutil.rmtree(self.directory)
 
-    # ------------------------------------------------------------------------------ on it
+    # ------------------------------------------------------------ commands on the machine
 
     def run(self, *command: str, ok: bool = True) -> str:
         """Run a command on the machine as root, and return its standard output."""
@@ -104,7 +104,7 @@ class SystemdMachine:
         """Return a property of a unit, from `systemctl show`."""
         return self.run("systemctl", "show", "--property", attribute, "--value", name).strip()
 
-    # ------------------------------------------------------------------------------ behind it
+    # ------------------------------------------------------------ inspecting it from the host
 
     def _init(self) -> int:
         """Return the host's pid of the machine's process 1, or 0 if it has not started yet."""

@@ -84,7 +84,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         cluster.leave()
 
 
-def well(target: Cluster) -> None:
+def assert_healthy(target: Cluster) -> None:
     """Check that the manager still answers users and its own agent."""
     assert target.cli("node", "ls", "--filter", "role=manager", "--format", "{{.Status}}") == "Ready\n"
 
@@ -194,7 +194,7 @@ async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path
     assert b"CERTIFICATE REQUEST" not in middle.heard
 
 
-# ------------------------------------------------------------------------------------------ its own nodes
+# -------------------------------------------------------------------------------- the cluster's own nodes
 
 
 class Insider:
@@ -399,7 +399,7 @@ GARBAGE = st.one_of(
 )
 
 
-def thrown(connection: socket.socket, data: bytes) -> None:
+def send_raw(connection: socket.socket, data: bytes) -> None:
     """Send the data, and briefly read the response, ignoring any error."""
     with contextlib.suppress(OSError):
         connection.settimeout(0.05)
@@ -414,14 +414,14 @@ def test_garbage_on_every_port(target: Cluster, data: bytes) -> None:
     worker = _worker(target)
     for port in (ports.join, ports.api, ports.etcd_client, ports.etcd_peer):
         with socket.create_connection(("127.0.0.1", port), 5) as plain:
-            thrown(plain, data)
+            send_raw(plain, data)
     for port in (ports.join, ports.api):
         with socket.create_connection(("127.0.0.1", port), 5) as plain, worker.wrap_socket(plain) as secured:
-            thrown(secured, data)
+            send_raw(secured, data)
     for path in (target.run / "pyswarm.sock", target.run / "manager" / "vault.sock"):
         with socket.socket(socket.AF_UNIX) as local:
             local.connect(str(path))
-            thrown(local, data)
+            send_raw(local, data)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as wire:
         with contextlib.suppress(OSError):
             wire.sendto(data[:1400], ("127.0.0.1", target.config.data_path_port))
@@ -478,7 +478,7 @@ async def test_messages_that_are_too_large(target: Cluster) -> None:
             await call(large, timeout=20)
         assert refused.value.code() == too_much
         await opened.close(None)
-    await asyncio.to_thread(well, target)
+    await asyncio.to_thread(assert_healthy, target)
 
 
 def test_a_slow_loris(target: Cluster) -> None:
@@ -497,14 +497,14 @@ def test_a_slow_loris(target: Cluster) -> None:
             if number % 3 == 0:
                 connection.sendall(b"\x16\x03\x01")
         until(lambda: _descriptors(target) > before + 1000, "they are really held")
-        well(target)
+        assert_healthy(target)
         asyncio.run(_root_of(target))
         until(lambda: _descriptors(target) < before + 100, "those that said nothing are gone")
     finally:
         for connection in held:
             connection.close()
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    well(target)
+    assert_healthy(target)
 
 
 def _descriptors(target: Cluster) -> int:
@@ -602,7 +602,7 @@ def test_layers_and_archives_cannot_escape_their_directory(target: Cluster, tmp_
     finally:
         victim.unlink()
         escaped.unlink(missing_ok=True)
-    well(target)
+    assert_healthy(target)
 
 
 def test_names_cannot_be_used_as_paths(target: Cluster, tmp_path: Path) -> None:

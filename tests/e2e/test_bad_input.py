@@ -151,7 +151,7 @@ def test_a_wrong_request_changes_nothing(shared: Cluster, arguments: tuple[str, 
     assert len(error.strip().splitlines()) == 1, error
 
 
-# ------------------------------------------------------------------------------------ found out on the way
+# ---------------------------------------------------------------------------------- errors during a deploy
 
 
 def test_an_image_that_does_not_exist(shared: Cluster, tmp_path: Path) -> None:
@@ -201,7 +201,7 @@ def test_a_port_of_another_program(shared: Cluster, tmp_path: Path, program: int
 # ------------------------------------------------------------------------------------ the machine
 
 
-def elsewhere(cluster: Cluster, directory: Path) -> dict[str, str]:
+def non_node_environment(cluster: Cluster, directory: Path) -> dict[str, str]:
     """The environment of a machine that is not in a cluster."""
     return {
         **cluster.environment,
@@ -228,10 +228,10 @@ def run(environment: dict[str, str], *arguments: str, nobody: bool = False) -> t
 
 
 def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
-    code, error = run(elsewhere(shared, tmp_path), "service", "ls")
+    code, error = run(non_node_environment(shared, tmp_path), "service", "ls")
     assert code == 1
     assert "is this node in a cluster? Create one with `pyswarm init`" in error
-    code, error = run(elsewhere(shared, tmp_path), "leave", "--force")
+    code, error = run(non_node_environment(shared, tmp_path), "leave", "--force")
     assert code == 1
     assert "this node is not part of a cluster" in error
     assert list(tmp_path.iterdir()) == []
@@ -239,7 +239,7 @@ def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
 
 def test_no_root(shared: Cluster, tmp_path: Path) -> None:
     tmp_path.chmod(0o777)
-    code, error = run(elsewhere(shared, tmp_path), "init", nobody=True)
+    code, error = run(non_node_environment(shared, tmp_path), "init", nobody=True)
     assert (code, len(error.strip().splitlines())) == (1, 1)
     assert "this needs root" in error and "sudo" in error
     assert list(tmp_path.iterdir()) == []
@@ -260,7 +260,7 @@ def test_a_missing_program(shared: Cluster, tmp_path: Path, program: str, packag
         found = shutil.which(name)
         if found and name != program:
             (binaries / name).symlink_to(found)
-    code, error = run({**elsewhere(shared, tmp_path), "PATH": str(binaries)}, "init")
+    code, error = run({**non_node_environment(shared, tmp_path), "PATH": str(binaries)}, "init")
     assert code == 1
     assert f"not installed: {program}. Install with: apt-get install {package}" in error
     assert [path.name for path in tmp_path.iterdir()] == ["bin"]
@@ -282,7 +282,7 @@ def test_a_missing_program(shared: Cluster, tmp_path: Path, program: str, packag
 )
 def test_init_with_wrong_flags(shared: Cluster, tmp_path: Path, flags: tuple[str, ...], says: str) -> None:
     given = ("--advertise-addr", "127.0.0.1") if "--advertise-addr" not in flags else ()
-    code, error = run(elsewhere(shared, tmp_path), "init", *given, *flags)
+    code, error = run(non_node_environment(shared, tmp_path), "init", *given, *flags)
     assert code == 1, error
     assert says in error
     assert list(tmp_path.iterdir()) == []
@@ -291,7 +291,12 @@ def test_init_with_wrong_flags(shared: Cluster, tmp_path: Path, flags: tuple[str
 def test_init_on_ports_that_are_taken(shared: Cluster, tmp_path: Path) -> None:
     port = shared.options.ports.api
     code, error = run(
-        elsewhere(shared, tmp_path), "init", "--advertise-addr", "127.0.0.1", "--api-port", str(port)
+        non_node_environment(shared, tmp_path),
+        "init",
+        "--advertise-addr",
+        "127.0.0.1",
+        "--api-port",
+        str(port),
     )
     assert code == 1
     assert re.search(rf"ports? .*\b{port}\b.* in use by another program", error)

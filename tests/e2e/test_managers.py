@@ -73,7 +73,7 @@ def configs(machine: Machine) -> set[str]:
     return {c.spec.name for c in ask(machine, lambda client: client.configs())}
 
 
-def standing(machine: Machine) -> dict[str, str]:
+def manager_status(machine: Machine) -> dict[str, str]:
     """Map each node's name to `Leader`, `Reachable`, `Unreachable` or "", as this machine's manager reports it."""
     rows = machine.pyswarm("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}").splitlines()
     return {name: status for name, _, status in (row.partition(" ") for row in rows)}
@@ -86,7 +86,7 @@ def leader(swarm: LabCluster) -> Machine:
         for machine in swarm.lab.machines:
             if "manager" in machine.daemons():
                 with contextlib.suppress(PyswarmError):
-                    names = [name for name, status in standing(machine).items() if status == "Leader"]
+                    names = [name for name, status in manager_status(machine).items() if status == "Leader"]
                     return swarm.lab.machine(names[0]) if len(names) == 1 else None
         return None
 
@@ -103,7 +103,7 @@ def healthy(swarm: LabCluster, *names: str) -> None:
 
     def settled() -> bool:
         try:
-            told = standing(others(swarm)[0])
+            told = manager_status(others(swarm)[0])
         except PyswarmError:
             return False  # a demoted manager is still shutting down
         managers = {name: status for name, status in told.items() if status}
@@ -126,7 +126,7 @@ def no_quorum_refusal(machine: Machine, *command: str) -> str:
 def test_any_manager_answers(swarm: LabCluster, tmp_path: Path) -> None:
     healthy(swarm, "m1", "m2", "m3")
     for machine in swarm.lab.machines[:3]:
-        assert standing(machine)["m1"] == "Leader"
+        assert manager_status(machine)["m1"] == "Leader"
         told = machine.pyswarm("info")
         assert f"Is Leader: {'true' if machine.name == 'm1' else 'false'}" in told
         assert all(f"{m.address}:2378" in told for m in swarm.lab.machines[:3])
@@ -146,7 +146,7 @@ def test_any_manager_answers(swarm: LabCluster, tmp_path: Path) -> None:
     assert set(worker.managers) == {f"{m.address}:2378" for m in swarm.lab.machines[:3]}
 
 
-def beside(machine: Machine) -> str:
+def unused_address(machine: Machine) -> str:
     """An address that no machine of the lab has."""
     return machine.address.rpartition(".")[0] + ".77"
 
@@ -162,7 +162,7 @@ def test_a_sole_managers_address_may_change() -> None:
     try:
         alone.init()
         manager, joining = alone.lab.machines
-        new = beside(manager)
+        new = unused_address(manager)
         give_address(manager, manager.address, new)
         until(
             lambda: f"{new}:2377" in alone.run_cli("join-token", "worker").stdout,
@@ -180,7 +180,7 @@ def test_a_managers_address_may_change(swarm: LabCluster) -> None:
     it."""
     healthy(swarm, "m1", "m2", "m3")
     first, second, moved, worker = swarm.lab.machines
-    other, written = beside(moved), itertools.count()
+    other, written = unused_address(moved), itertools.count()
     for old, new in ((moved.address, other), (other, moved.address)):
         give_address(moved, old, new)
         wanted = {f"{address}:2378" for address in (first.address, second.address, new)}
@@ -214,7 +214,7 @@ def test_the_leaders_machine_dies(swarm: LabCluster, tmp_path: Path) -> None:
     tries = itertools.count(1)
     after = until(lambda: _written(witness, f"after-{next(tries)}"), "a write is accepted again")
     assert {"before", after} <= configs(witness)
-    until(lambda: standing(witness)[dead.name] == "Unreachable", "the dead manager is known to be so")
+    until(lambda: manager_status(witness)[dead.name] == "Unreachable", "the dead manager is known to be so")
     until(lambda: _state(witness, dead.name) == NodeState.DOWN, "the dead node is down")
     assert _state(witness, "w1") == NodeState.READY, "the worker has gone to the new leader"
     dead.start()
@@ -282,7 +282,9 @@ def test_a_leader_paused_past_its_lease_writes_nothing_and_serves_no_stale_reads
 
 def _leads_elsewhere(witness: Machine, asleep: Machine) -> bool:
     with contextlib.suppress(PyswarmError):
-        return [name for name, status in standing(witness).items() if status == "Leader"] != [asleep.name]
+        return [name for name, status in manager_status(witness).items() if status == "Leader"] != [
+            asleep.name
+        ]
     return False
 
 
@@ -376,7 +378,7 @@ def test_a_dead_manager_that_was_removed_is_notified_and_joins_again(swarm: LabC
     first = leader(swarm)
     machine = others(swarm, first)[0]
     machine.kill()
-    until(lambda: standing(first)[machine.name] == "Unreachable", "it is missed")
+    until(lambda: manager_status(first)[machine.name] == "Unreachable", "it is missed")
     first.pyswarm("node", "rm", "--force", machine.name)
     machine.start()
     refused = machine.exec("pyswarm", "start")
@@ -428,7 +430,7 @@ def test_the_survivor_of_a_lost_quorum_starts_a_new_cluster(swarm: LabCluster) -
     assert "before-the-loss" in configs(survivor)
     write(survivor, "after-the-loss")
     until(
-        lambda: standing(survivor)["m2"] == standing(survivor)["m3"] == "Unreachable",
+        lambda: manager_status(survivor)["m2"] == manager_status(survivor)["m3"] == "Unreachable",
         "the others are out",
     )
     for machine in lost:
@@ -445,7 +447,7 @@ def test_a_step_that_would_lose_the_quorum_is_refused(swarm: LabCluster) -> None
     first = leader(swarm)
     second, third = others(swarm, first)
     third.kill()
-    until(lambda: standing(first)[third.name] == "Unreachable", "it is known to be dead")
+    until(lambda: manager_status(first)[third.name] == "Unreachable", "it is known to be dead")
     for refusal in (
         no_quorum_refusal(first, "node", "demote", second.name),
         no_quorum_refusal(second, "leave"),

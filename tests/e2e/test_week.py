@@ -36,13 +36,13 @@ def swarm() -> Iterator[LabCluster]:
             *("busybox", "httpd", "-f", "-p", "80"),
         )
         cluster.wait_running("web", 3)
-        until(lambda: all("404" in fetch(each) for each in doors(cluster)), "the pages are there")
+        until(lambda: all("404" in fetch(each) for each in service_addresses(cluster)), "the pages are there")
         yield cluster
     finally:
         cluster.leave()
 
 
-def doors(swarm: LabCluster) -> list[str]:
+def service_addresses(swarm: LabCluster) -> list[str]:
     """Return the service's address on each machine."""
     return [f"{machine.address}:{PORT}" for machine in swarm.lab.machines]
 
@@ -74,7 +74,7 @@ class Visitors:
                 self.failures.append(f"{address} at {time.strftime('%X')}")
 
 
-def present(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
+def current_cli(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run the current version's command line on the first machine, whichever version is installed there."""
     return swarm.first.exec(sys.executable, "-m", "cli.main", *arguments, timeout=500)
 
@@ -83,19 +83,19 @@ def present(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProcess[s
 def upgraded(swarm: LabCluster, tmp_path: Path) -> None:
     """Ensure that all machines have the current version."""
     if any(node.description.engine_version != __version__ for node in swarm.nodes().values()):
-        done = present(swarm, "upgrade", str(versions.present_wheel(tmp_path)))
+        done = current_cli(swarm, "upgrade", str(versions.present_wheel(tmp_path)))
         assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_path: Path) -> None:
     before = {task.id for task in swarm.running("web")}
     wheel = str(versions.present_wheel(tmp_path))
-    with Visitors(doors(swarm)) as visitors:
+    with Visitors(service_addresses(swarm)) as visitors:
         # Upgrade only one node: the previous version keeps leading, next to a newer manager.
-        done = present(swarm, "upgrade", wheel, "--node", "m2")
+        done = current_cli(swarm, "upgrade", wheel, "--node", "m2")
         assert done.returncode == 0, done.stdout + done.stderr
         _works(swarm, "mixed")
-        done = present(swarm, "upgrade", wheel)
+        done = current_cli(swarm, "upgrade", wheel)
         assert done.returncode == 0, done.stdout + done.stderr
         taken = {line.partition(":")[0] for line in done.stdout.splitlines()[1:]}
         assert taken == {"m1", "w1"}, "in which order, depends on who leads by now"

@@ -232,7 +232,7 @@ async def test_only_managers_with_a_record_may_join(cluster: Cluster) -> None:
     assert len(await Membership(cluster.store.client).members()) == 1
 
 
-async def test_nobody_joins_under_a_taken_address(cluster: Cluster) -> None:
+async def test_a_manager_cannot_join_with_an_address_in_use(cluster: Cluster) -> None:
     member = await cluster.new()
     await cluster.join(member)
     await cluster.store.commit([Put(manager_node("m7"))])

@@ -22,7 +22,7 @@ from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
 from tests.integration.test_volume_copy import CAPABILITY, _change, _fill, _seen
-from tests.integration.test_volume_settling import Worker
+from tests.integration.test_volume_swap import Worker
 
 pytestmark = pytest.mark.root
 

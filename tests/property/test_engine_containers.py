@@ -188,7 +188,7 @@ def test_created_fields_are_returned_by_inspect(
         assert {name: place[name] for name in endpoint} == endpoint
 
 
-# ------------------------------------------------------------------------------ what the documentation says of each
+# ------------------------------------------------------------------------------ the documented effect of each field
 
 PAGE = Path(__file__).parents[2] / "docs/reference/docker-compatibility.md"
 BY_FORM = {"s": st.just("x"), "i": st.just(7), "b": YES, "[s]": WORDS}

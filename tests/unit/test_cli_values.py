@@ -154,7 +154,7 @@ def test_generic_resources_filters_and_other_values() -> None:
         values.filters(["name"])
 
 
-# ------------------------------------------------------------------------------------------- for people
+# ------------------------------------------------------------------------------- formatting for display
 
 
 @pytest.mark.parametrize(

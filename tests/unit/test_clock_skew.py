@@ -127,7 +127,7 @@ def iteration(view: View) -> int:
     return service.job_status.iteration if service is not None and service.job_status is not None else 0
 
 
-async def much_happens(leader: Leader) -> None:
+async def create_records(leader: Leader) -> None:
     """Create records while the clock is ahead: a task fails, a job runs, and a backup is made."""
     await leader.until(lambda view: iteration(view) == 1, "the job has run")
     await leader.end("hourly", TaskState.COMPLETE)
@@ -142,7 +142,7 @@ def time_of(leader: Leader) -> float:
     return leader.controller._clock.now()  # pyright: ignore[reportPrivateUsage]
 
 
-async def all_goes_on(leader: Leader, wall: Wall) -> None:
+async def assert_nothing_is_delayed(leader: Leader, wall: Wall) -> None:
     await leader.until(
         lambda view: max(task.meta.updated_at for task in view.tasks()) <= wall.time,
         "its clock was looked at",
@@ -172,9 +172,9 @@ async def test_a_clock_that_was_ahead_delays_nothing(monkeypatch: pytest.MonkeyP
         for obj in (NODE, WEB, HOURLY):
             await leader.put(lambda view, obj=obj: obj)
         wall.time += ahead
-        await much_happens(leader)
+        await create_records(leader)
         wall.time -= ahead
-        await all_goes_on(leader, wall)
+        await assert_nothing_is_delayed(leader, wall)
 
 
 async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
@@ -186,9 +186,9 @@ async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
         for obj in (NODE, WEB, HOURLY):
             await leader.put(lambda view, obj=obj: obj)
     async with leading(store, wrong) as leader:
-        await much_happens(leader)
+        await create_records(leader)
     async with leading(store, right) as leader:
-        await all_goes_on(leader, right)
+        await assert_nothing_is_delayed(leader, right)
 
 
 async def test_a_machine_that_boots_with_an_old_time_repeats_no_job(monkeypatch: pytest.MonkeyPatch) -> None:

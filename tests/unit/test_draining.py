@@ -35,7 +35,7 @@ def running(id: str = "t", node_id: str = "own") -> Task:
     )
 
 
-def told_to(task: Task, desired: TaskState = S.SHUTDOWN) -> Changed:
+def desired_state_change(task: Task, desired: TaskState = S.SHUTDOWN) -> Changed:
     return Changed(task, replace(task, desired_state=desired))
 
 
@@ -50,7 +50,7 @@ def begin(
 
 def test_released_when_the_last_node_has_applied_its_tables() -> None:
     draining = ConnectionDraining()
-    asked = begin(draining, told_to(running()), own=NEWS, a=NEWS, b=PORTS, c=OTHERS)
+    asked = begin(draining, desired_state_change(running()), own=NEWS, a=NEWS, b=PORTS, c=OTHERS)
     assert asked == {"own": (0, ()), "a": (1, ()), "b": (1, ()), "c": (0, ())}
     assert draining.applied("a", 1) == {}
     assert draining.applied("a", 1) == {}
@@ -59,7 +59,7 @@ def test_released_when_the_last_node_has_applied_its_tables() -> None:
 
 
 def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
-    assert begin(ConnectionDraining(), told_to(running()), own=NEWS, c=OTHERS) == {
+    assert begin(ConnectionDraining(), desired_state_change(running()), own=NEWS, c=OTHERS) == {
         "own": (0, ("t",)),
         "c": (0, ()),
     }
@@ -67,14 +67,14 @@ def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
 
 def test_a_disconnected_node_prevents_an_early_release() -> None:
     draining = ConnectionDraining()
-    assert begin(draining, told_to(running()), own=NEWS, a=NEWS, deaf=["away"])["own"] == (0, ())
+    assert begin(draining, desired_state_change(running()), own=NEWS, a=NEWS, deaf=["away"])["own"] == (0, ())
     assert draining.applied("a", 1) == {}
 
 
 def test_acknowledging_a_later_table_covers_earlier_ones_but_not_the_reverse() -> None:
     draining = ConnectionDraining()
-    begin(draining, told_to(running("t1")), own=NEWS, a=NEWS)
-    begin(draining, told_to(running("t2", "other")), own=NEWS, a=NEWS)
+    begin(draining, desired_state_change(running("t1")), own=NEWS, a=NEWS)
+    begin(draining, desired_state_change(running("t2", "other")), own=NEWS, a=NEWS)
     assert draining.applied("a", 1) == {"own": ("t1",)}
     assert draining.applied("own", 2) == {}
     assert draining.applied("a", 2) == {"other": ("t2",)}
@@ -83,7 +83,7 @@ def test_acknowledging_a_later_table_covers_earlier_ones_but_not_the_reverse() -
 @pytest.mark.parametrize("end", [None, replace(running(), status=TaskStatus(state=S.FAILED))])
 def test_a_task_that_has_ended_is_forgotten(end: Task | None) -> None:
     draining = ConnectionDraining()
-    begin(draining, told_to(running()), own=NEWS, a=NEWS)
+    begin(draining, desired_state_change(running()), own=NEWS, a=NEWS)
     begin(draining, Changed(running(), end), own=NEWS, a=NEWS)
     assert draining.applied("a", 2) == {}
 
@@ -93,8 +93,8 @@ def test_a_task_that_has_ended_is_forgotten(end: Task | None) -> None:
     [
         Changed(None, running()),
         Changed(running(), replace(running(), slot=2)),
-        told_to(replace(running(), status=TaskStatus(state=S.STARTING))),
-        told_to(replace(running(), desired_state=S.SHUTDOWN), S.REMOVE),
+        desired_state_change(replace(running(), status=TaskStatus(state=S.STARTING))),
+        desired_state_change(replace(running(), desired_state=S.SHUTDOWN), S.REMOVE),
     ],
     ids=["it is new", "it goes on", "it got no requests yet", "it was told before"],
 )

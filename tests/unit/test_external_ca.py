@@ -42,7 +42,7 @@ def server(servers: list[CfsslServer]) -> Iterator[CfsslServer]:
     found.answer = good
 
 
-def outside(server: CfsslServer, certs: Path | None = None) -> tuple[Authority, Cluster]:
+def external_ca_cluster(server: CfsslServer, certs: Path | None = None) -> tuple[Authority, Cluster]:
     """Return a cluster whose certificates are signed by the given external CA."""
     authority = Authority(Sealer(new_key()), SystemClock(), Cfssl(certs))
     return authority, authority.create_cluster("c1", ClusterSpec(external_cas=(server.spec,)))
@@ -56,7 +56,7 @@ def test_the_external_ca_gets_swarmkits_request_and_signs_it(server: CfsslServer
     own = pki.issue(server.root, pki.Subject("m9", "manager", "c1"), time.time())
     (tmp_path / "node.pem").write_bytes(own.cert)
     (tmp_path / "node.key").write_bytes(own.key)
-    authority, cluster = outside(server, tmp_path)
+    authority, cluster = external_ca_cluster(server, tmp_path)
     assert cluster.root_ca.key == b""
     csr = request()
     cert = authority.sign(cluster, csr, MANAGER)
@@ -69,7 +69,7 @@ def test_the_external_ca_gets_swarmkits_request_and_signs_it(server: CfsslServer
 
 
 async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> None:
-    authority, cluster = outside(server)
+    authority, cluster = external_ca_cluster(server)
     cert = await authority.sign_soon(cluster, request(), Node(id="w1"))
     assert pki.identity(cert).role == "worker"
     assert pki.identity(authority.sign_client(cluster, "laptop", request())).role == "client"
@@ -133,7 +133,7 @@ def test_invalid_responses_are_rejected(servers: list[CfsslServer], server: Cfss
         return answer(server, servers[1], body)
 
     server.answer = bad
-    authority, cluster = outside(server)
+    authority, cluster = external_ca_cluster(server)
     with pytest.raises(Unavailable, match=words):
         authority.sign(cluster, request(), MANAGER)
 
@@ -142,7 +142,7 @@ def test_a_server_with_an_untrusted_certificate_gets_no_request(servers: list[Cf
     """Simulates a man in the middle, with a certificate from another CA."""
     real, liar = servers
     liar.requests.clear()
-    authority, cluster = outside(real)
+    authority, cluster = external_ca_cluster(real)
     spec = ClusterSpec(external_cas=(ExternalCA(url=liar.url, ca_cert=real.root.cert.decode()),))
     with pytest.raises(Unavailable, match="certificate verify failed"):
         authority.sign(Cluster(id="c1", spec=spec, root_ca=cluster.root_ca), request(), MANAGER)
@@ -150,7 +150,7 @@ def test_a_server_with_an_untrusted_certificate_gets_no_request(servers: list[Cf
 
 
 def test_the_next_ca_is_tried_when_one_is_down(server: CfsslServer) -> None:
-    authority, cluster = outside(server)
+    authority, cluster = external_ca_cluster(server)
     away = ExternalCA(url="https://127.0.0.1:1/", ca_cert=server.root.cert.decode())
     both = ClusterSpec(external_cas=(away, server.spec))
     cert = authority.sign(Cluster(id="c1", spec=both, root_ca=cluster.root_ca), request(), MANAGER)
@@ -173,7 +173,7 @@ def test_the_root_rotates_to_an_external_ca_and_back(server: CfsslServer) -> Non
     for trust in (inside.root_ca.cert, cert):
         pki.verify(signed, trust, time.time())
 
-    _, away = outside(server)
+    _, away = external_ca_cluster(server)
     back = authority.begin_rotation(away, RotateCARequest())
     signed = authority.sign(back, request(), MANAGER).encode()
     assert back.root_ca.rotation is not None

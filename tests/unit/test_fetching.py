@@ -21,7 +21,7 @@ from pyswarm.errors import Invalid, NotFound
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}
 
 
-def comes(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
+def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) -> None:
     """Set the source from which pyswarm appears to have been installed."""
     monkeypatch.setattr(packing, "installed", lambda: Installed(kind, "1.0", "/x", "debian12_amd64"))  # type: ignore[arg-type]
     monkeypatch.setattr(packing, "origin", lambda: origin)
@@ -93,7 +93,7 @@ def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lac
 
 
 def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    comes(monkeypatch, "wheel")
+    installed_from(monkeypatch, "wheel")
     index, scratch = tmp_path / "index", tmp_path / "scratch"
     scratch.mkdir()
     wheel(index, "pyswarm", "98.0")
@@ -110,7 +110,7 @@ def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 def test_apt_updates_its_lists_for_an_unknown_version(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    comes(monkeypatch, "deb")
+    installed_from(monkeypatch, "deb")
     repository, tree, scratch = tmp_path / "repository", tmp_path / "tree", tmp_path / "scratch"
     for folder in (
         repository,
@@ -148,6 +148,6 @@ def test_apt_updates_its_lists_for_an_unknown_version(
 def test_an_installation_from_a_folder_does_not_query_an_index(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    comes(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
+    installed_from(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
     with pytest.raises(Invalid, match="make deb"):
         chosen(["2.0"], tmp_path)

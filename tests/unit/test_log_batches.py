@@ -27,7 +27,7 @@ async def source(messages: Sequence[LogMessage]) -> AsyncGenerator[LogMessage]:
         yield message
 
 
-def _told(message: LogMessage) -> tuple[str, int]:
+def _task_and_time(message: LogMessage) -> tuple[str, int]:
     return message.task_id, message.nanos
 
 
@@ -56,7 +56,7 @@ async def test_several_logs_are_merged_by_time() -> None:
         together = [each async for each in unpacked(merged([source(each) for each in logs]))]
         alone = [each for one in logs async for each in unpacked(source(one))]
         assert [each.nanos for each in together] == sorted(each.nanos for each in alone)
-        assert sorted(together, key=_told) == sorted(alone, key=_told)
+        assert sorted(together, key=_task_and_time) == sorted(alone, key=_task_and_time)
 
 
 async def test_a_batch_gives_the_same_frames_as_single_lines() -> None:

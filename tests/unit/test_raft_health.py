@@ -50,25 +50,25 @@ def worker(id: str, status: ManagerStatus | None = None) -> Node:
     return Node(id=id, manager_status=status)
 
 
-def goes(nodes: list[Node], members: list[MemberState], *, late: tuple[str, ...] = ()) -> str:
+def next_removed(nodes: list[Node], members: list[MemberState], *, late: tuple[str, ...] = ()) -> str:
     """Return the name of the member that is removed next, or "" for none."""
     step = next_step(nodes, members, late=late)
     return (step.member.name or step.member.id) if isinstance(step, Remove) else ""
 
 
-# ---------------------------------------------------------------------------------------- who goes
+# -------------------------------------------------------------------------------- removing members
 
 
 def test_members_of_removed_and_demoted_nodes_are_removed() -> None:
     members = [member("a"), member("b"), member("c")]
-    assert goes([manager("a"), worker("b"), manager("c")], members) == "b"
-    assert goes([manager("a"), manager("b")], members) == "c"
+    assert next_removed([manager("a"), worker("b"), manager("c")], members) == "b"
+    assert next_removed([manager("a"), manager("b")], members) == "c"
     assert next_step([manager("a"), manager("b"), manager("c"), worker("d")], members) is None
 
 
 def test_dead_members_are_removed_before_live_ones() -> None:
     members = [member("a"), member("b"), member("c"), member("d", reachable=False)]
-    assert goes([manager("a"), manager("c"), worker("b")], members) == "d"
+    assert next_removed([manager("a"), manager("c"), worker("b")], members) == "d"
 
 
 def test_no_member_is_removed_if_that_would_break_the_quorum() -> None:
@@ -76,8 +76,8 @@ def test_no_member_is_removed_if_that_would_break_the_quorum() -> None:
     nodes = [manager("a"), worker("b"), manager("c")]
     assert next_step(nodes, members) is None
     assert keeps_quorum(members, members[2]) and not keeps_quorum(members, members[1])
-    assert goes([manager("a"), worker("b"), worker("c")], members) == "c"
-    assert goes([manager("a"), worker("b")], members[:2]) == "b"
+    assert next_removed([manager("a"), worker("b"), worker("c")], members) == "c"
+    assert next_removed([manager("a"), worker("b")], members[:2]) == "b"
 
 
 def test_nothing_changes_without_node_records_and_the_last_voter_stays() -> None:
@@ -88,8 +88,8 @@ def test_nothing_changes_without_node_records_and_the_last_voter_stays() -> None
 
 
 def test_learners_whose_nodes_are_not_managers_are_removed() -> None:
-    assert goes([manager("a")], [member("a"), member("b", learner=True)]) == "b"
-    assert goes([manager("a"), worker("b")], [member("a"), member("b", learner=True)]) == "b"
+    assert next_removed([manager("a")], [member("a"), member("b", learner=True)]) == "b"
+    assert next_removed([manager("a"), worker("b")], [member("a"), member("b", learner=True)]) == "b"
 
 
 def test_a_learner_that_does_not_start_is_removed_after_a_timeout() -> None:
@@ -99,12 +99,12 @@ def test_a_learner_that_does_not_start_is_removed_after_a_timeout() -> None:
     for learner in (member("b", learner=True, reachable=False), unnamed("x", "https://b:2380")):
         members = [member("a"), learner]
         assert next_step(nodes, members) is None
-        assert goes(nodes, members, late=(learner.id,)) == (learner.name or learner.id)
+        assert next_removed(nodes, members, late=(learner.id,)) == (learner.name or learner.id)
     caught_up = [member("a"), member("b", learner=True)]
     assert next_step(nodes, caught_up, late=["id-b"]) == Promote(caught_up[1])
 
 
-# ---------------------------------------------------------------------------------------- who comes
+# ----------------------------------------------------------------------------------- adding members
 
 
 def test_a_joining_manager_is_added_as_a_learner_and_then_promoted() -> None:
@@ -156,7 +156,7 @@ def test_an_address_is_not_given_twice() -> None:
     refuse_taken(joiner("b"), [member("b")], [manager("b")])
 
 
-# ---------------------------------------------------------------------------------------- all the way
+# ---------------------------------------------------------------------------------------- convergence
 
 
 def _apply(step: Add | Promote | Remove, members: list[MemberState], number: int) -> list[MemberState]:

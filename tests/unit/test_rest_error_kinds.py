@@ -28,7 +28,7 @@ async def test_taken_names_and_objects_in_use(tmp_path: Path) -> None:
         assert in_use["message"] == "secret 'key' is in use by the following service: web"
 
 
-async def test_a_missing_file_is_told_apart_from_a_missing_container(tmp_path: Path) -> None:
+async def test_a_missing_file_is_distinguished_from_a_missing_container(tmp_path: Path) -> None:
     async with rest_over(tmp_path, Node(id="n" * 25, status=NodeStatus(state=NodeState.READY))) as rest:
         answers = rest.manager.played.answers
         answers["image.inspect"] = {"Id": "sha256:" + "0" * 64, "Config": {"Cmd": ["sh"]}}

@@ -25,7 +25,7 @@ WEB = next(each for each in WORLD if isinstance(each, Service) and each.spec.nam
 TASK = next(each for each in WORLD if isinstance(each, Task))
 
 
-def told(obj: Object, before: Watched | None, action: str = "update") -> list[dict[str, Any]]:
+def docker_events(obj: Object, before: Watched | None, action: str = "update") -> list[dict[str, Any]]:
     event = EventMessage(action=action, time=12.5, kind=kind_of(obj), id=obj.id, name="x")  # pyright: ignore[reportArgumentType]
     return messages(event, obj, before)
 
@@ -36,7 +36,7 @@ def at(state: TaskState, **more: Any) -> Task:
 
 def test_an_update_says_what_has_changed() -> None:
     scaled = replace(WEB, spec=replace(WEB.spec, mode=ServiceMode(replicas=5)))
-    (message,) = told(scaled, watched(WEB))
+    (message,) = docker_events(scaled, watched(WEB))
     assert (message["Type"], message["Action"], message["scope"]) == ("service", "update", "swarm")
     assert message["Actor"]["Attributes"] == {"name": "x", "replicas.old": "3", "replicas.new": "5"}
     assert (message["time"], message["timeNano"]) == (12, 12_500_000_000)
@@ -44,9 +44,9 @@ def test_an_update_says_what_has_changed() -> None:
 
 def test_a_node_causes_an_event_only_when_it_changes() -> None:
     node = next(each for each in WORLD if isinstance(each, Node))
-    assert told(node, watched(node)) == []
+    assert docker_events(node, watched(node)) == []
     down = replace(node, status=replace(node.status, state=NodeState.DOWN))
-    (message,) = told(down, watched(node))
+    (message,) = docker_events(down, watched(node))
     assert message["Actor"]["Attributes"]["state.new"] == "down"
 
 
@@ -56,16 +56,20 @@ def test_task_states_become_container_events() -> None:
     ended = at(TaskState.FAILED, started_at=1.0, exit_code=3)
     steps = [(new, created), (created, running), (running, running), (running, ended)]
     actions = [
-        [message["Action"] for message in told(now, watched(before)) if message["Type"] == "container"]
+        [
+            message["Action"]
+            for message in docker_events(now, watched(before))
+            if message["Type"] == "container"
+        ]
         for before, now in steps
     ]
     assert actions == [["create"], ["start"], [], ["die"]]
-    died = told(ended, watched(running))[-1]
+    died = docker_events(ended, watched(running))[-1]
     assert died["Actor"]["Attributes"]["exitCode"] == "3"
     assert (died["status"], died["id"], died["from"]) == ("die", TASK.id, "nginx:alpine")
-    late = [each["Action"] for each in told(ended, watched(new)) if each["Type"] == "container"]
+    late = [each["Action"] for each in docker_events(ended, watched(new)) if each["Type"] == "container"]
     assert late == ["create", "start", "die"]
-    assert [message["Action"] for message in told(ended, watched(ended), "remove")] == ["destroy"]
+    assert [message["Action"] for message in docker_events(ended, watched(ended), "remove")] == ["destroy"]
 
 
 def test_kill_is_sent_when_a_container_is_told_to_stop_and_only_then() -> None:
@@ -75,10 +79,16 @@ def test_kill_is_sent_when_a_container_is_told_to_stop_and_only_then() -> None:
         running, desired_state=TaskState.SHUTDOWN, spec=replace(running.spec, container=container)
     )
     stopped = replace(stopping, status=replace(running.status, state=TaskState.SHUTDOWN, exit_code=0))
-    (kill,) = told(stopping, watched(running))
+    (kill,) = docker_events(stopping, watched(running))
     assert (kill["Action"], kill["Actor"]["Attributes"]["signal"]) == ("kill", "3")
-    assert told(stopping, watched(stopping)) == told(replace(stopping, evicted=True), watched(running)) == []
-    actions = [each["Action"] for each in told(stopped, watched(stopping)) if each["Type"] == "container"]
+    assert (
+        docker_events(stopping, watched(stopping))
+        == docker_events(replace(stopping, evicted=True), watched(running))
+        == []
+    )
+    actions = [
+        each["Action"] for each in docker_events(stopped, watched(stopping)) if each["Type"] == "container"
+    ]
     assert actions == ["die", "stop"]
 
 
@@ -91,12 +101,14 @@ def test_an_agent_gets_only_the_container_events_of_its_node(node: str, seen: bo
 
 def test_a_container_removed_with_its_service_gets_die_before_destroy() -> None:
     running = at(TaskState.RUNNING, started_at=1.0)
-    found = [each for each in told(running, watched(running), "remove") if each["Type"] == "container"]
+    found = [
+        each for each in docker_events(running, watched(running), "remove") if each["Type"] == "container"
+    ]
     assert [each["Action"] for each in found] == ["kill", "die", "destroy"]
 
 
 def test_filters() -> None:
-    message = told(at(TaskState.RUNNING, started_at=1.0), watched(at(TaskState.STARTING)))[-1]
+    message = docker_events(at(TaskState.RUNNING, started_at=1.0), watched(at(TaskState.STARTING)))[-1]
     yes = [("type", "container"), ("event", "start"), ("image", "nginx"), ("container", TASK.id[:5])]
     assert passes(message, checked([*yes, ("label", "com.docker.swarm.service.name=web"), ("event", "die")]))
     for wrong in (("type", "node"), ("event", "die"), ("image", "redis"), ("service", "web"), ("label", "a")):

@@ -62,7 +62,7 @@ def node(id: str, root: str, trust: str = "", state: NodeState = NodeState.READY
     return Node(id=id, spec=NodeSpec(name=id), description=said, status=NodeStatus(state=state))
 
 
-# ------------------------------------------------------------------------------------------ what signs
+# --------------------------------------------------------------------------------------------- signing
 
 
 def test_the_new_root_is_cross_signed_and_both_roots_are_trusted(
@@ -168,7 +168,7 @@ def planned(objects: Sequence[Object]) -> dict[str, Object]:
     return {obj.id: obj for obj in plan.puts}
 
 
-def carried_through(objects: Sequence[Object]) -> list[dict[str, Object]]:
+def run_rotation(objects: Sequence[Object]) -> list[dict[str, Object]]:
     """Run one new leader after another, each from only the stored state, until no plan has changes. Between leaders,
     the nodes that are up renew their certificates as requested."""
     stored = {obj.id: obj for obj in objects}
@@ -190,7 +190,7 @@ def carried_through(objects: Sequence[Object]) -> list[dict[str, Object]]:
 def test_nodes_renew_in_batches_and_then_the_old_root_is_dropped(cluster: Cluster, rotating: Cluster) -> None:
     count = 2 * BATCH + 5
     objects: list[Object] = [rotating, *(node(f"n{i:03}", cluster.root_ca.cert) for i in range(count))]
-    plans = carried_through(objects)
+    plans = run_rotation(objects)
     marked = [sum(kind_of(o) == "node" for o in plan.values()) for plan in plans]
     assert marked == [BATCH, BATCH, 5, 0]
     after = next(o for o in objects if isinstance(o, Cluster))
@@ -240,7 +240,7 @@ def test_after_a_cancelled_rotation_nodes_return_to_the_current_root(
     assert planned([cluster, old_agent]) == {}
 
 
-# ------------------------------------------------------------------------------------------ what people see
+# ----------------------------------------------------------------------------------------- progress reports
 
 
 def test_progress_counts_certificates_then_roots(cluster: Cluster, rotating: Cluster) -> None:

@@ -10,22 +10,24 @@ WELL = {"delay": 0.0005, "large": True}
 SILENT = {"delay": -1.0, "large": False}
 
 
-def told(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
+def reported_faults(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
     ways = dict.fromkeys(permutations(("m1", "m2", "w1"), 2), WELL)
     return [each.text.partition(":")[0] for each in path_findings({**ways, **answers}, 4789)]
 
 
 def test_each_fault_is_reported_once() -> None:
-    assert told({}) == []
-    assert told({("m1", "w1"): SILENT}) == ["VXLAN packets are blocked between m1 and w1"]
-    assert told({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == [
+    assert reported_faults({}) == []
+    assert reported_faults({("m1", "w1"): SILENT}) == ["VXLAN packets are blocked between m1 and w1"]
+    assert reported_faults({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == [
         "VXLAN packets are blocked between m1 and w1"
     ]
     lost = {pair: SILENT for pair in permutations(("m1", "m2", "w1"), 2) if "w1" in pair}
-    assert told(lost) == ["VXLAN packets are blocked between w1 and the other nodes"]
+    assert reported_faults(lost) == ["VXLAN packets are blocked between w1 and the other nodes"]
     narrow = {"delay": 0.0005, "large": False}
-    assert told({("m1", "m2"): narrow}) == ["between m1 and m2 small packets pass, and large ones are lost"]
-    assert told({("m1", "m2"): {"delay": 0.25, "large": True}}) == [
+    assert reported_faults({("m1", "m2"): narrow}) == [
+        "between m1 and m2 small packets pass, and large ones are lost"
+    ]
+    assert reported_faults({("m1", "m2"): {"delay": 0.25, "large": True}}) == [
         "the round-trip time between m1 and m2 is 250 ms"
     ]
 

@@ -20,7 +20,7 @@ def ask(method, path, /, body=None, *, version="1.51", data=None, **query):
     return api.request(method, url, json=body, data=data, params=query, headers=headers, timeout=120)
 
 
-def told(words, response, *, status=True):
+def check_message(words, response, *, status=True):
     """Print whether a response contains the text. Omit `status` where dockerd returns 500 for a client's mistake."""
     text = response.text
     if response.status_code >= 400 and text.startswith("{"):
@@ -100,24 +100,26 @@ def mistakes():
         ("conflicting options: port publishing", {**shared, "PublishAllPorts": True}),
         ("host type networking can't be used with links", {"NetworkMode": "host", "Links": ["base:b"]}),
     ):
-        told(words, asked_for(host=host))
-    told("invalid mode: ro,rw", asked_for(host={"Binds": ["/tmp:/x:ro,rw"]}), status=False)
-    told("conflicting options: hostname and the network mode", asked_for(host=shared, Hostname="h"))
-    told("invalid environment variable: =a", asked_for(Env=["=a"]))
-    told("invalid signal: x", asked_for(StopSignal="x"))
-    told("invalid reference format", asked_for(Image="UPPER"))
-    told("invalid signal: x", ask("POST", "/containers/base/kill", signal="x"))
-    told("invalid signal: x", ask("POST", "/containers/base/stop", signal="x"), status=False)
-    told("non-empty request body", ask("POST", "/containers/base/start", {"Binds": ["/a:/b"]}))
-    told("value out of range", ask("POST", "/containers/base/resize", h=1 << 32, w=1))
-    told("invalid syntax", ask("POST", "/containers/base/resize"))
-    told("invalid filter 'exited=x'", ask("GET", "/containers/json", filters='{"exited":["x"]}'))
-    told("cannot be after `until`", ask("GET", "/events", since=10, until=5))
+        check_message(words, asked_for(host=host))
+    check_message("invalid mode: ro,rw", asked_for(host={"Binds": ["/tmp:/x:ro,rw"]}), status=False)
+    check_message("conflicting options: hostname and the network mode", asked_for(host=shared, Hostname="h"))
+    check_message("invalid environment variable: =a", asked_for(Env=["=a"]))
+    check_message("invalid signal: x", asked_for(StopSignal="x"))
+    check_message("invalid reference format", asked_for(Image="UPPER"))
+    check_message("invalid signal: x", ask("POST", "/containers/base/kill", signal="x"))
+    check_message("invalid signal: x", ask("POST", "/containers/base/stop", signal="x"), status=False)
+    check_message("non-empty request body", ask("POST", "/containers/base/start", {"Binds": ["/a:/b"]}))
+    check_message("value out of range", ask("POST", "/containers/base/resize", h=1 << 32, w=1))
+    check_message("invalid syntax", ask("POST", "/containers/base/resize"))
+    check_message("invalid filter 'exited=x'", ask("GET", "/containers/json", filters='{"exited":["x"]}'))
+    check_message("cannot be after `until`", ask("GET", "/events", since=10, until=5))
     api.pause("base")
-    told("unpause the container before attach", ask("POST", "/containers/base/attach", stdout=1))
-    told("paused and must be unpaused first", ask("DELETE", "/containers/base"))
+    check_message("unpause the container before attach", ask("POST", "/containers/base/attach", stdout=1))
+    check_message("paused and must be unpaused first", ask("DELETE", "/containers/base"))
     silent = made(host={"LogConfig": {"Type": "none"}})
-    told("does not support reading", ask("GET", f"/containers/{silent}/logs", stdout=1), status=False)
+    check_message(
+        "does not support reading", ask("GET", f"/containers/{silent}/logs", stdout=1), status=False
+    )
 
 
 def settings():
@@ -162,14 +164,14 @@ def mounts():
     say("a volume before the start", ask("GET", f"/volumes/{name}").json().get("Labels"))
     api.remove_container(holder, v=True)
     say("removed with it", ask("GET", f"/volumes/{name}").status_code)
-    told("volume is in use", ask("DELETE", "/volumes/named"))
+    check_message("volume is in use", ask("DELETE", "/volumes/named"))
     say("by an expression", [each["Name"] for each in api.volumes({"name": "^n(a|b)+m.d$"})["Volumes"]])
 
 
 def limits():
     one = started(host={"Memory": 64 << 20, "PidsLimit": 30})
     say("swap", shown(one)["HostConfig"]["MemorySwap"])
-    told(
+    check_message(
         "update the memoryswap at the same time",
         ask("POST", f"/containers/{one}/update", {"Memory": 1 << 30}),
     )
@@ -178,7 +180,7 @@ def limits():
     many = api.exec_create(one, ["sh", "-c", "for n in $(seq 40); do sleep 1 & done; wait; echo all"])
     say("without a limit", api.exec_start(many))
     always = {"RestartPolicy": {"Name": "always"}}
-    told(
+    check_message(
         "AutoRemove is enabled", ask("POST", f"/containers/{made(host={'AutoRemove': True})}/update", always)
     )
     loop = started(["false"], host=always)
@@ -200,7 +202,7 @@ def terminals():
         "with nobody attached",
         soon(lambda: api.exec_start(api.exec_create(one, "stty -F /dev/console size")) == b"33 77\n"),
     )
-    told("zz", ask("POST", f"/containers/{one}/attach", stream=1, detachKeys="zz"))
+    check_message("zz", ask("POST", f"/containers/{one}/attach", stream=1, detachKeys="zz"))
     for version in ("1.41", "1.42"):
         say(
             version,
@@ -273,14 +275,14 @@ def networks():
     say("with a slash", ask("GET", "/networks/").status_code)
     hosts = started(host={"NetworkMode": "host"})
     say("on the host's", hosts in api.inspect_network("host")["Containers"])
-    told("sharing network namespace", ask("POST", f"/networks/{id}/connect", {"Container": hosts}))
-    told(
+    check_message("sharing network namespace", ask("POST", f"/networks/{id}/connect", {"Container": hosts}))
+    check_message(
         "cannot connect container to host network", ask("POST", "/networks/host/connect", {"Container": one})
     )
     wrong = {"Container": started(), "EndpointConfig": {"IPAMConfig": {"IPv4Address": "x"}}}
-    told("invalid IPv4 address: x", ask("POST", "/networks/side/connect", wrong))
-    told("predefined default network", ask("POST", "/networks/create", {"Name": "default"}))
-    told('one instance of "host"', ask("POST", "/networks/create", {"Name": "x", "Driver": "host"}))
+    check_message("invalid IPv4 address: x", ask("POST", "/networks/side/connect", wrong))
+    check_message("predefined default network", ask("POST", "/networks/create", {"Name": "default"}))
+    check_message('one instance of "host"', ask("POST", "/networks/create", {"Name": "x", "Driver": "host"}))
 
 
 def images():
@@ -290,12 +292,12 @@ def images():
     say("steps have ids", steps[3] == api.inspect_image("busybox")["Id"], api.history("steps")[3]["Tags"])
     say("its parent", api.inspect_image(first)["Parent"] == api.images("steps")[0]["ParentId"] == steps[1])
     holder = made(Image="steps")
-    told("conflict: unable to remove repository reference", ask("DELETE", "/images/steps"))
+    check_message("conflict: unable to remove repository reference", ask("DELETE", "/images/steps"))
     api.start(holder)
-    told("image is being used by running container", ask("DELETE", f"/images/{first}", force=1))
+    check_message("image is being used by running container", ask("DELETE", f"/images/{first}", force=1))
     api.remove_container(holder, force=True)
     api.tag("steps", "second")
-    told("referenced in multiple repositories", ask("DELETE", f"/images/{first}"))
+    check_message("referenced in multiple repositories", ask("DELETE", f"/images/{first}"))
     api.remove_image("second")
     api.remove_image("steps", noprune=True)
     say("parents stay", ask("GET", f"/images/{steps[1]}/json").status_code)
@@ -304,9 +306,11 @@ def images():
     built("FROM busybox\nLABEL day=requests\n", tag="unused")
     pruned = api.prune_images({"dangling": False, "label": "day=requests"})["ImagesDeleted"]
     say("pruned", [each for each in pruned if "Untagged" in each])
-    told("invalid filter 'dangling", ask("POST", "/images/prune", filters='{"dangling":["x"]}'))
-    told("ambiguous tag", ask("POST", "/images/busybox/tag", repo="sha256", tag="x"))
-    told("RUN is not a valid change command", ask("POST", "/commit", container=made(), changes="RUN true"))
+    check_message("invalid filter 'dangling", ask("POST", "/images/prune", filters='{"dangling":["x"]}'))
+    check_message("ambiguous tag", ask("POST", "/images/busybox/tag", repo="sha256", tag="x"))
+    check_message(
+        "RUN is not a valid change command", ask("POST", "/commit", container=made(), changes="RUN true")
+    )
     for words, files, query in (
         (
             "dockerfile parse error on line 2: unknown instruction: X",
@@ -317,8 +321,10 @@ def images():
         ('target stage "x" could not be found', {"Dockerfile": b"FROM busybox"}, {"target": "x"}),
         ("unknown operating system", {"Dockerfile": b"FROM busybox"}, {"platform": "x"}),
     ):
-        told(words, ask("POST", "/build", data=archive(files), **query))
-    told("Cannot locate specified Dockerfile", ask("POST", "/build", data=archive({"a": b""})), status=False)
+        check_message(words, ask("POST", "/build", data=archive(files), **query))
+    check_message(
+        "Cannot locate specified Dockerfile", ask("POST", "/build", data=archive({"a": b""})), status=False
+    )
     say("cancelled", ask("POST", "/build/cancel", id="x").status_code)
 
 
@@ -343,9 +349,13 @@ def platforms():
     files, far = archive({"a": b"b"}), "127.0.0.1:1/far"
     ask("POST", "/images/create", data=files, fromSrc="-", repo=far, platform="linux/arm/v7")
     say("imported", of(api.inspect_image(far), "Os Architecture Variant"))
-    told("unknown operating system", ask("POST", "/images/create", data=files, fromSrc="-", platform="x"))
-    told("unknown operating system", ask("POST", "/images/create", fromImage=far, tag="1", platform="x"))
-    told(
+    check_message(
+        "unknown operating system", ask("POST", "/images/create", data=files, fromSrc="-", platform="x")
+    )
+    check_message(
+        "unknown operating system", ask("POST", "/images/create", fromImage=far, tag="1", platform="x")
+    )
+    check_message(
         "does not match the specified platform",
         ask("POST", f"/images/{far}/push", tag="latest", platform=OTHER),
     )
@@ -363,9 +373,9 @@ def execs():
         ("unable to find user nosuch", "nosuch"),
         ("unable to find group nosuch", "7:nosuch"),
     ):
-        told(words, ask("POST", f"/containers/{one}/exec", {"Cmd": ["true"], "User": user}))
+        check_message(words, ask("POST", f"/containers/{one}/exec", {"Cmd": ["true"], "User": user}))
     missing = api.exec_create(one, "nosuch")["Id"]
-    told("executable file not found", ask("POST", f"/exec/{missing}/start", {"Detach": True}))
+    check_message("executable file not found", ask("POST", f"/exec/{missing}/start", {"Detach": True}))
     say("not started", of(api.exec_inspect(missing), "Running ExitCode"))
     api.exec_start(api.exec_create(one, "true"))
     waiting, running = (api.exec_create(one, "sleep 600")["Id"] for _ in range(2))

@@ -51,7 +51,7 @@ def _opening(address: str, port: int = 80) -> socket.socket:
     return item
 
 
-def _heard(item: socket.socket) -> str:
+def _reply_or_error(item: socket.socket) -> str:
     """Return the name of the server that replied, or the name of the error."""
     try:
         return item.recv(100).decode().split()[0]
@@ -109,10 +109,10 @@ async def test_connections_to_a_dead_node_are_reset_and_new_ones_go_elsewhere(la
         ingress.lose("web12")
         began = time.monotonic()
         await tell(one, ["web11"], client, live)
-        ends = await asyncio.gather(*(asyncio.to_thread(_heard, item) for item in kept.values()))
+        ends = await asyncio.gather(*(asyncio.to_thread(_reply_or_error, item) for item in kept.values()))
         assert dict(zip(kept, ends, strict=True)) == dict.fromkeys(kept, "ConnectionResetError")
         assert time.monotonic() - began < 2
-        ends = await asyncio.gather(*(asyncio.to_thread(_heard, item) for item in waiting.values()))
+        ends = await asyncio.gather(*(asyncio.to_thread(_reply_or_error, item) for item in waiting.values()))
         assert dict(zip(waiting, ends, strict=True)) == dict.fromkeys(waiting, "web11")
         with pytest.raises(ConnectionRefusedError):
             one.in_task("client", lambda: _open("10.0.1.12"))
@@ -131,7 +131,7 @@ async def test_connections_to_a_former_task_address_are_refused_until_it_is_reus
     with echo(two, "old"), one.in_task("client", lambda: _open("10.0.1.11")) as kept:
         net.remove("old")
         await one.call("apply", tables(net), (), by_id(client))
-        assert await asyncio.to_thread(_heard, kept) == "ConnectionResetError"
+        assert await asyncio.to_thread(_reply_or_error, kept) == "ConnectionResetError"
         with pytest.raises(ConnectionRefusedError):
             one.in_task("client", lambda: _open("10.0.1.11"))
     net.member("new", "web", one, 11)
