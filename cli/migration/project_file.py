@@ -61,13 +61,14 @@ def dependencies(container: Json) -> dict[str, str]:
 
 def not_converted(container: Json, networks: Mapping[str, Json]) -> list[str]:
     """Return the names of the container's settings that the generated file lacks."""
-    handled = _CONVERTED | _SET_BY_DOCKER
+    handled, endpoints = _CONVERTED | _SET_BY_DOCKER, container["NetworkSettings"]["Networks"]
     return [
         *(key for key, value in container["HostConfig"].items() if value and key not in handled),
+        *(f"its links in {name}" for name, endpoint in endpoints.items() if endpoint.get("Links")),
         # Their subnet cannot be reused, because Docker's stopped network still has it.
         *(
             f"its static IP address in {name}"
-            for name, endpoint in container["NetworkSettings"]["Networks"].items()
+            for name, endpoint in endpoints.items()
             if _static_addresses(endpoint) and name in networks and not is_on_lan(networks[name])
         ),
     ]

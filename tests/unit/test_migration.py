@@ -502,7 +502,9 @@ def test_a_generated_file_keeps_the_runtime_and_names_a_lost_address(
     web = inspected(docker, "blog-web-1")
     web["HostConfig"]["Runtime"] = "runsc"
     web["NetworkSettings"]["Networks"]["blog_default"]["IPAMConfig"] = {"IPv4Address": "172.20.0.9"}
+    inspected(docker, "blog-api-1")["NetworkSettings"]["Networks"]["blog_default"]["Links"] = ["blog-web-1:w"]
     stack = planned(docker, "blog")
+    assert "service api loses these settings: its links in blog_default" in stack.notes
     assert (deployed(stack)["web"].task.runtime, deployed(stack)["api"].task.runtime) == ("runsc", "")
     assert "service web loses these settings: its static IP address in blog_default" in stack.notes
 
