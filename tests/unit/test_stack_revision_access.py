@@ -119,6 +119,15 @@ async def test_a_deploy_that_waits_for_pre_deploy_is_authorized_at_once(shop):
     assert len(await stored(shop)) == 1
 
 
+async def test_an_operator_cannot_give_a_privileged_service_a_pre_deploy_command(shop):
+    """The managers would run it with the service's privileges at the next automatic image update."""
+    ann, privileged = await shop.person("ann", SHOP), service(replicas=0, privileged=True)
+    await shop.deploy(ROOT, "shop", privileged)
+    found = await shop.leader.controller.read(lambda view: view.service_named("shop_web"))
+    with pytest.raises(PermissionDenied, match="privileged"):
+        await shop.update(ann, found, replace(found.spec, pre_deploy=("id",)))
+
+
 async def test_a_one_off_gets_only_its_own_stacks_login(shop):
     async def login(peer, spec):
         id = (await shop.create(peer, service=spec)).id

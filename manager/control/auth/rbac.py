@@ -70,6 +70,7 @@ NEEDS: Mapping[str, PersonRole] = {
     "Deploy": "operator",
     "RemoveStack": "operator",
     "RollbackStack": "operator",
+    "Builds": "viewer",
     "GitSources": "viewer",
     "ConnectGit": "operator",
     "ChangeGit": "operator",
@@ -376,7 +377,7 @@ def _run(spec: ServiceSpec) -> object:
     include placement, published ports, and the labels that templates can read."""
     task = spec.task
     more = (
-        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update)
+        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
         if privileges.of_task(task)
         else ()
     )
