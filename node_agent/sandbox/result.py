@@ -13,7 +13,8 @@ from typing import IO
 from node_agent.images.archive import INDEX
 from pyswarm.errors import Invalid
 
-_LARGEST_INDEX = 1024 * 1024
+_LARGEST_INDEX, _LARGEST_CONFIG = 1024 * 1024, 4 * 1024 * 1024
+_MARK = "pyswarm: built in a sandbox"
 
 
 def copy_image(source: Path, target: Path) -> None:
@@ -33,7 +34,8 @@ def copy_image(source: Path, target: Path) -> None:
             wanted = [image["Config"], *(image["Layers"] or ())]
             names = {name: f"file{number}" for number, name in enumerate(dict.fromkeys(wanted))}
             for name, new in names.items():
-                _add(clean, new, _member(given, name))
+                member = _member(given, name)
+                _add(clean, new, _marked(member) if name == wanted[0] else member)
             index = [{"Config": names[wanted[0]], "Layers": [names[name] for name in wanted[1:]]}]
             _add(clean, INDEX, io.BytesIO(json.dumps(index).encode()))
     except (
@@ -46,6 +48,21 @@ def copy_image(source: Path, target: Path) -> None:
         RecursionError,
     ) as error:
         raise Invalid(f"the sandboxed build produced no usable image: {error}") from None
+
+
+def _marked(file: IO[bytes]) -> IO[bytes]:
+    """Return the image's configuration with one more entry in its history.
+
+    buildah uses any image of the store as a cached step if its history matches. Without the entry, an administrator's
+    build of the same steps would get the sandbox's result."""
+    given = json.loads(file.read(_LARGEST_CONFIG))
+    config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case
+    if history := given.get("history"):
+        config["history"] = [
+            *history,
+            {"created": given.get("created"), "created_by": _MARK, "empty_layer": True},
+        ]
+    return io.BytesIO(json.dumps(config).encode())
 
 
 def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:

@@ -104,6 +104,15 @@ def test_only_the_configuration_and_the_layers_leave_the_sandbox(tmp_path: Path)
     assert len(files) == 2
 
 
+def test_an_image_from_the_sandbox_cannot_pass_for_a_cached_step(tmp_path: Path) -> None:
+    steps = [{"created_by": "/bin/sh -c make"}]
+    config = json.dumps({"history": steps, "History": steps}).encode()
+    copy_image(packed(tmp_path / "given", [{"Config": "c", "Layers": []}], c=config), tmp_path / "clean")
+    with tarfile.open(tmp_path / "clean") as tar:
+        (history,) = json.load(tar.extractfile("file0")).values()
+    assert [each["created_by"] for each in history] == ["/bin/sh -c make", "pyswarm: built in a sandbox"]
+
+
 @pytest.mark.parametrize(
     "index", [[], {}, [{"Config": "missing", "Layers": []}], [{"Config": [], "Layers": 1}]]
 )
