@@ -33,6 +33,7 @@ FILES = {
         api.control,
         api.releases,
         api.git,
+        api.builds,
         api.notifications,
         api.users,
         api.streams,

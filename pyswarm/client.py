@@ -56,6 +56,7 @@ from pyswarm.api import (
     RollbackStackRequest,
     RotateCARequest,
     RotateRequest,
+    RunningBuild,
     SaveUserRequest,
     SetPasswordRequest,
     SignInRequest,
@@ -432,6 +433,10 @@ class Client:
         revision."""
         request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run)
         return await self._stub.unary("Control.RollbackStack", request, timeout=300)
+
+    async def builds(self) -> tuple[RunningBuild, ...]:
+        """Return the image builds that are running, with their current steps."""
+        return (await self._stub.unary("Control.Builds", Empty())).builds
 
     async def git_sources(self) -> tuple[GitSource, ...]:
         """Return the stacks' connections to git repositories."""

@@ -732,7 +732,7 @@ class StackRevision(Message):
     files: tuple[str, ...] = ()
     """The ids of the secrets and configs that the revision needs. They are not pruned, so that it can be restored."""
     reported: bool = False
-    """Whether a notification about the revision's outcome has been queued."""
+    """Whether a notification about the revision's outcome has been queued, or none is needed."""
     has_sources: bool = False
     """Whether the revision's content includes the Compose files that it was deployed from."""
     content: bytes = b""
@@ -761,6 +761,16 @@ class GitSettings(Message):
     privileged: bool = False
     """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
     it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrokenCommit(Message):
+    """A git commit that made no revision: its Compose file was invalid, a build failed or the deploy was refused."""
+
+    commit: str = ""
+    subject: str = ""
+    error: str = ""
+    at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -799,6 +809,8 @@ class GitSource(Message):
     trouble: str = ""
     """Why the last check of the repository failed for a reason other than a broken commit, such as a network error. The
     next check tries again."""
+    broken: tuple[BrokenCommit, ...] = ()
+    """The most recent commits that could not be deployed, oldest first. The stack's history lists them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -26,14 +26,18 @@ LAYOUT = Layout(
 
 @click.group(cls=LazyGroup, entries={})
 def notification() -> None:
-    """Manage the channels that are told about deploys and problems."""
+    """Manage notification channels, such as mail, Slack and webhooks."""
 
 
 @notification.command()
 @click.argument("name")
 @click.argument("url")
 @click.option(
-    "--on", "topics", multiple=True, type=click.Choice(get_args(Topic)), help="Send only this topic."
+    "--on",
+    "topics",
+    multiple=True,
+    type=click.Choice(get_args(Topic)),
+    help="Send only messages on this topic.",
 )
 @click.option(
     "--stack", "stacks", multiple=True, metavar="STACK", help="Send only messages about this stack."
@@ -42,7 +46,7 @@ def notification() -> None:
 async def add(
     client: Client, name: str, url: str, topics: tuple[Topic, ...], stacks: tuple[str, ...]
 ) -> None:
-    """Add a channel.
+    """Add a notification channel.
 
     URL is an Apprise URL, such as mailtos://USER:PASSWORD@HOST or ntfys://HOST/TOPIC, or the https:// URL of a webhook.
     It is stored encrypted and never shown again. With -, it is read from standard input."""
@@ -56,7 +60,7 @@ async def add(
 @quiet_option("Only display names.")
 @read_only
 async def list_channels(client: Client, format: str, quiet: bool) -> None:
-    """List channels, with their undelivered messages."""
+    """List notification channels and their delivery state."""
     shown = [
         row(
             Name=each.id,
@@ -86,7 +90,7 @@ async def test(client: Client, name: str) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
-    """Remove one or more channels, with their undelivered messages."""
+    """Remove notification channels. Their undelivered messages are discarded."""
     for name in names:
         await client.remove_channel(name)
         click.echo(name)

@@ -158,7 +158,9 @@ git_options = option_set(
         help="With --git: the secret that holds the repository's token or SSH key.",
     ),
     click.option(
-        "--privileged", is_flag=True, help="With --git: allow bind mounts and other access to the nodes."
+        "--privileged",
+        is_flag=True,
+        help="With --git: allow access to the nodes, such as bind mounts and unsandboxed builds.",
     ),
 )
 _GIT_ONLY = ("ref", "path", "follow", "poll", "git_secret", "privileged")

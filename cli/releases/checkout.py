@@ -12,15 +12,16 @@ from compose.convert import StackSpecs
 from compose.paths import is_remote
 from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
 from pyswarm.errors import Invalid
+from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.objects import GitSettings
 
-_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 _URLS = ("https://", "http://", "docker-image://")
 
 
 @dataclass(frozen=True, slots=True)
 class Checkout:
-    """A `compose.start.Files` in which nothing exists outside `root`, whether by path or through a symbolic link."""
+    """A commit's files, for the Compose loader (`compose.start.Files`). Files outside `root` cannot be read, not even
+    through a symbolic link."""
 
     root: Path
 
@@ -41,7 +42,7 @@ class Checkout:
         return self.contains(path) and DISK.is_file(path)
 
     def compose_files(self, settings: GitSettings) -> list[str]:
-        """Return the names of the files to load. Raises Invalid if there are none."""
+        """Return the names of the Compose files to load. Raises Invalid if there are none."""
         if settings.files:
             return list(settings.files)
         main, override = (
@@ -50,8 +51,16 @@ class Checkout:
         )
         if not main:
             place = f"the directory {settings.path}" if settings.path else "its top directory"
-            raise Invalid(f"the repository has no Compose file in {place}: see --path and -c")
+            raise Invalid(
+                f"the repository has no Compose file in {place}: choose a directory with --path, or a file with -c"
+            )
         return main + override
+
+    def warnings(self) -> tuple[str, ...]:
+        """Return a warning if the commit has submodules, whose directories are empty."""
+        if not self.has(str(self.root / ".gitmodules")):
+            return ()
+        return ("the repository has submodules, which are not fetched: their directories are empty",)
 
     def check(self, specs: StackSpecs, *, privileged: bool) -> None:
         """Raise Invalid for builds that reach outside the repository, and for bind mounts of its files."""
@@ -79,10 +88,14 @@ class Checkout:
             raise Invalid("\n".join(problems))
 
     def _build_problems(self, build: Build, privileged: bool) -> list[str]:
-        problems = ["ssh would use the manager's own keys"] if build.ssh else []
+        problems = (
+            ["`ssh` is not allowed in a deploy from git, because it would use the manager's own keys"]
+            if build.ssh
+            else []
+        )
         if build.network == "host" and not privileged:
             problems.append("network: host needs a repository that was connected with --privileged")
-        names = (*_DOCKERFILES, *filter(None, [build.dockerfile]))
+        names = (*DOCKERFILES, *filter(None, [build.dockerfile]))
         read = ("", ".dockerignore", *names, *(f"{name}.dockerignore" for name in names))
         for context in (build.context, *build.additional_contexts.values()):
             if context.startswith(_URLS):
@@ -98,6 +111,6 @@ class Checkout:
                 problems.append(f"{escaping[0]} is outside the repository")
         local = build.dockerfile and not build.context.startswith(_URLS)
         if local and not problems and not self.is_file(str(Path(build.context, build.dockerfile))):
-            # The build would go on to look for it in this process's working directory
+            # Otherwise the build would look for the Dockerfile in this process's working directory
             problems.append(f"{Path(build.context, build.dockerfile)} does not exist")
         return problems

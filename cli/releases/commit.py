@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 TIMEOUT = 2.0
-"""Seconds that git gets for each question. A deploy does not wait longer for a line of its history."""
+"""Seconds after which a git command is given up. The deploy then records no commit."""
 
 
 def checked_out(directory: Path) -> tuple[str, str]:

@@ -1,4 +1,5 @@
-"""Deploys a stack from a directory, for programs. Nothing is taken from this process's environment or terminal."""
+"""Deploys a stack from a directory without user interaction, as deploys from git do. It ignores this process's
+environment variables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`pyswarm stack export`: the files of a revision."""
+"""`pyswarm stack export`: prints or saves the files that a revision was deployed from."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 VARIABLES_FILE = "variables.sh"
-"""Where an export puts the variables that came from the deploying process."""
+"""The exported file that holds the shell variables which the Compose files used."""
 
 
 @click.command(cls=GoCommand)
@@ -50,13 +50,16 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
     sources = found.content.sources
     if sources is None and found.revision.has_sources:
         raise PermissionDenied(
-            f"the files of stack {name} may hold passwords: they need the operator role for it"
+            f"the files of stack {name} may contain passwords: you need the operator role for the stack to export them"
         )
     if sources is None:
         from cli.releases.generated import sources_of
 
         sources, losses = sources_of(name, found.content)
-        warn(f"note: revision {found.revision.number} has no files, so this one is made from its specs")
+        warn(
+            f"note: revision {found.revision.number} was not deployed from files, so this Compose "
+            "file is generated from its service specs"
+        )
         for text in losses:
             warn(f"warning: {text}")
     if output is None:
@@ -95,9 +98,11 @@ def _save(stack: str, sources: StackSources, output: Path) -> None:
         click.echo(output / name)
     for file in sources.files:
         if file.kind == "unused":
-            warn(f"warning: {file.name} was not kept: no secret or config in the cluster has its data")
+            warn(f"warning: {file.name} cannot be exported: its content is not stored in the cluster")
         elif file.data.startswith(KEPT_SECRET):
-            warn(f"note: {file.name} holds a placeholder, with which this stack keeps the secret's value")
+            warn(
+                f"note: {file.name} holds a placeholder instead of the secret; deploying it to {stack} keeps the value"
+            )
     warn(f"To deploy these files, run in {output}:\n  {_command(stack, sources)}")
 
 

@@ -41,7 +41,7 @@ _BOOKKEEPING = ("asked", f"labels.{IMAGE_LABEL}", "task.placement.platforms")
 
 
 def sources_of(stack: str, content: RevisionContent) -> tuple[StackSources, list[str]]:
-    """Return files that describe the content, and a warning for each service of which they lack settings."""
+    """Return a generated Compose file for the revision, and a warning for each setting that it cannot express."""
     writer = _Writer(stack, content)
     text = swarm_file.render(writer.document(), [f"Made from the specs of the stack {stack}."])
     files = (SourceFile(name=MAIN, data=text.encode()), *writer.files.values())
@@ -49,7 +49,7 @@ def sources_of(stack: str, content: RevisionContent) -> tuple[StackSources, list
 
 
 def _losses(stack: str, content: RevisionContent, files: Sequence[SourceFile]) -> list[str]:
-    """Load the files again, and name the settings that did not come back."""
+    """Load the generated files, and return a warning for each object whose settings differ from the revision's."""
     disk = MemoryDisk({f"/{stack}/{each.name}": each.data for each in files})
     try:
         specs = specs_of(
@@ -95,7 +95,7 @@ class _Writer:
         return key
 
     def _service(self, spec: ServiceSpec) -> Entry:
-        """Convert the part that Swarm has as a migration does, and add the rest."""
+        """Return a service's Compose entry: the Swarm settings as `pyswarm migrate` writes them, plus pyswarm's own."""
         docker = json.loads(to_json(service_spec_json(spec)))
         container = spec.task.container
         mounts = zip(

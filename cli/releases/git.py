@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -13,12 +14,15 @@ from cli import credentials
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
 from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
+from cli.output.activity import activity
 from cli.output.table import Layout, formatted, row
-from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs
+from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs, RunningBuild
+from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import GitSettings, GitSource
 from pyswarm.remote import releases
+from pyswarm.status.repositories import state_of
 from pyswarm.validation.git import check_settings
 from pyswarm.validation.stacks import check_name
 
@@ -95,7 +99,8 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
         return
     try:
         async with asyncio.timeout(options.get("timeout") or None):
-            source = await _prepared(client, name, options["quiet"])
+            async with run_concurrently(*([] if options["quiet"] else [_show_builds(client, name)])):
+                source = await _prepared(client, name, options["quiet"])
             if source.trouble:
                 raise PyswarmError(source.trouble)
             if source.failure:
@@ -116,8 +121,29 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
     click.echo(f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}")
 
 
+async def _show_builds(client: Client, name: str) -> None:
+    """Show the steps of the stack's builds on the managers, one build at a time, until cancelled."""
+
+    async def running() -> list[RunningBuild]:
+        await asyncio.sleep(releases.POLL)
+        with suppress(PyswarmError):  # the deploy goes on without this display
+            return [each for each in await client.builds() if each.stack == name]
+        return []
+
+    while True:
+        build, step = next((each for each in await running() if each.step), None), ""
+        if build is None:
+            continue
+        async with activity(f"Building {build.image}", current_app().clock) as show:
+            while build is not None:
+                if build.step != step:
+                    show(step := build.step)
+                show(build.last_line)
+                build = {each.id: each for each in await running()}.get(build.id)
+
+
 async def _prepared(client: Client, name: str, quiet: bool) -> GitSource:
-    """Return the stack's source once the managers have dealt with the user's request."""
+    """Wait until the requested commit has made a revision or has failed, and return the stack's `GitSource`."""
     shown, failures = "", 0
     while True:
         try:
@@ -157,7 +183,7 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
             Path=each.settings.path,
             Poll=f"{each.settings.poll:g}s",
             Author=each.author,
-            State=_state(each),
+            State=f"{state_of(each)} {each.preparing[:7]}".strip(),
             Commit=each.commit if full else each.commit[:7],
             Revision=str(each.revision or ""),
             Error=error if full else human.ellipsis(" ".join(error.split()), 60),
@@ -166,14 +192,6 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
         for error in [each.trouble or each.failure]
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
-
-
-def _state(source: GitSource) -> str:
-    if source.preparing or (source.requested and not source.trouble):
-        return f"preparing {source.preparing[:7]}".strip()
-    if not source.settings.follow:
-        return "not following"
-    return "paused" if source.paused else "retrying" if source.trouble else "following"
 
 
 @git.command()
@@ -189,7 +207,7 @@ async def pause(client: Client, name: str) -> None:
 @stack_argument
 @connected
 async def resume(client: Client, name: str) -> None:
-    """Deploy new commits again. A commit that was rolled back is not deployed again."""
+    """Resume deploying new commits. A commit that was rolled back is not redeployed."""
     await client.change_git(ChangeGitRequest(stack=name, action="resume"))
     click.echo(name)
 
@@ -200,7 +218,7 @@ async def resume(client: Client, name: str) -> None:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @connected
 async def deploy(client: Client, name: str, **options: Any) -> None:
-    """Deploy the current commit now, even if it failed or was rolled back."""
+    """Deploy the latest commit now, even if it failed or was rolled back before."""
     before = await _source(client, name)
     await client.change_git(ChangeGitRequest(stack=name, action="deploy"))
     await _show_deploy(client, name, {**options, "paused": before is not None and before.paused})
@@ -210,17 +228,17 @@ async def deploy(client: Client, name: str, **options: Any) -> None:
 @stack_argument
 @connected
 async def disconnect(client: Client, name: str) -> None:
-    """Forget a stack's repository. The stack keeps running."""
+    """Disconnect a stack from its repository. The stack keeps running."""
     await client.change_git(ChangeGitRequest(stack=name, action="disconnect"))
     click.echo(name)
 
 
 @git.command()
 @stack_argument
-@click.option("--rotate", is_flag=True, help="Replace the secret.")
+@click.option("--rotate", is_flag=True, help="Generate a new webhook secret.")
 @connected
 async def webhook(client: Client, name: str, rotate: bool) -> None:
-    """Show the URL and secret with which a git server announces a push."""
+    """Show the webhook URL and secret to enter in the git server's settings."""
     key, info = await client.git_webhook_key(name, rotate=rotate), await client.info()
     address = info.cluster.spec.ui_addr if info.cluster is not None else ""
     host, _, port = (address or ":PORT").rpartition(":")

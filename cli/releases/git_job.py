@@ -34,11 +34,12 @@ BUILD_LINES = 15
 
 async def run(job: GitJob) -> GitJobResult:
     def shown(text: object) -> str:
-        """Return the text with paths as they are in the repository."""
+        """Return the text with its paths relative to the repository's root."""
         short = str(text).replace(f"{job.checkout}/", "").replace(f"{shown_path(job.checkout)}/", "")
         return short.encode(errors="replace").decode()
 
     source = job.source
+    notes = Checkout(Path(job.checkout)).warnings()
     author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
     try:
         async with Client(job.control) as client:
@@ -46,8 +47,8 @@ async def run(job: GitJob) -> GitJobResult:
     except (Unavailable, Conflict) as error:
         return GitJobResult(outcome="interrupted", error=shown(error))
     except PyswarmError as error:
-        return GitJobResult(outcome="broken", error=shown(error))
-    return GitJobResult(outcome="deployed", warnings=tuple(map(shown, answer.warnings)))
+        return GitJobResult(outcome="broken", error="\n".join((shown(error), *notes)))
+    return GitJobResult(outcome="deployed", warnings=(*notes, *map(shown, answer.warnings)))
 
 
 async def _deploy(client: Client, job: GitJob) -> DeployResponse:
@@ -72,7 +73,7 @@ async def _deploy(client: Client, job: GitJob) -> DeployResponse:
             atomic=True,
             git_attempt=source.attempt,
         ),
-        lambda builds: run_builds(builds, lambda each: _build(client, each, job.inputs.logins)),
+        lambda builds: run_builds(builds, lambda each: _build(client, source.id, each, job.inputs.logins)),
         environ={"PWD": str(directory), **job.inputs.variables},
         profiles=settings.profiles,
         disk=checkout,
@@ -87,10 +88,11 @@ def _with_login(spec: ServiceSpec, logins: Mapping[str, str]) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, registry_auth=login))
 
 
-async def _build(client: Client, build: Build, logins: Mapping[str, str]) -> None:
+async def _build(client: Client, stack: str, build: Build, logins: Mapping[str, str]) -> None:
     lines: deque[str] = deque(maxlen=BUILD_LINES)
+    request = replace(request_for(build), stack=stack)
     try:
-        await build_on(client, request_for(build), "", lambda line: lines.append(line[:160]), logins=logins)
+        await build_on(client, request, "", lambda line: lines.append(line[:160]), logins=logins)
     except PyswarmError as error:
         output = "".join(f"\n  {line}" for line in lines)
         raise type(error)(f"services.{build.service}.build: {error}{output}") from None

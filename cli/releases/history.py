@@ -18,7 +18,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Row
 from pyswarm.errors import NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.status.revisions import current, description, short_commit
+from pyswarm.status.revisions import current, description, short_commit, with_broken_commits
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
@@ -38,7 +38,11 @@ async def history_of(client: Client, name: str) -> Sequence[StackRevision]:
     check_name(name)
     if revisions := await client.revisions(name):
         return revisions
-    raise NotFound(f"no such stack: {name}{await suggestion(client, name)}")
+    raise await _no_such_stack(client, name)
+
+
+async def _no_such_stack(client: Client, name: str) -> NotFound:
+    return NotFound(f"no such stack: {name}{await suggestion(client, name)}")
 
 
 @click.command(cls=GoCommand)
@@ -48,10 +52,19 @@ async def history_of(client: Client, name: str) -> Sequence[StackRevision]:
 @quiet_option("Only display revision numbers.")
 @read_only
 async def history(client: Client, name: str, format: str, no_trunc: bool, quiet: bool) -> None:
-    """List the revisions of a stack, newest first."""
-    revisions = await history_of(client, name)
+    """List the revisions of a stack, newest first.
+
+    A git commit that failed before it could become a revision is listed without a number.
+    """
+    check_name(name)
+    revisions = await client.revisions(name)
+    entries = with_broken_commits(name, revisions, await client.git_sources())
+    if not entries:
+        raise await _no_such_stack(client, name)
     full = no_trunc or format in ("json", "yaml")
-    rows = [_row(each, each == current(revisions), full) for each in reversed(revisions)]
+    rows = [
+        _row(each, each == current(revisions), full) for each in reversed(revisions if quiet else entries)
+    ]
     click.echo(formatted(rows, HISTORY, format, quiet), nl=False)
 
 
@@ -60,7 +73,7 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
         return text if full else human.ellipsis(" ".join(text.split()), width)
 
     return row(
-        Revision=str(revision.number),
+        Revision=str(revision.number or "-"),
         Current=is_current,
         Deployed=human.ago(revision.started_at, current_app().now()),
         DeployedAt=datetime.fromtimestamp(revision.started_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),

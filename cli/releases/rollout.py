@@ -46,7 +46,7 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
         try:
             await _converge(client, revision, options)
         except NotConverged as error:
-            raise NotConverged(f"{error}{await _way_back(client, revision)}") from None
+            raise NotConverged(f"{error}{await _rollback_hint(client, revision)}") from None
         return
     ended = await _outcome(client, revision, options)
     if ended.state == "succeeded":
@@ -63,7 +63,8 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
 
 
 async def _outcome(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> StackRevision:
-    """Show progress until the managers have decided. Their verdict counts, because they act on it."""
+    """Show progress until the leader has recorded the revision's outcome, and return the revision. The client's own
+    view of the rollout is ignored, because only the leader's triggers a rollback."""
 
     async def show() -> None:
         with suppress(NotConverged):
@@ -86,7 +87,7 @@ async def _converge(client: Client, revision: StackRevision, options: Mapping[st
         await converge(client, ids, options)
 
 
-async def _way_back(client: Client, failed: StackRevision) -> str:
+async def _rollback_hint(client: Client, failed: StackRevision) -> str:
     """Return a line that names the revision to which the stack can be rolled back, if there is one."""
     with suppress(PyswarmError):
         if (target := rollback_target(await client.revisions(failed.stack))) is not None:

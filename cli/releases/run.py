@@ -105,7 +105,7 @@ def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[st
 
 
 class _Watcher:
-    """Follows one run of a job, and gives up on a task that no node takes by the same rules as a deploy."""
+    """Watches one run of a job. Like a deploy, it gives up if the task cannot be scheduled."""
 
     def __init__(self, client: Client, job: Service) -> None:
         self._client = client
@@ -114,7 +114,7 @@ class _Watcher:
         self._warned = False
 
     async def progress(self) -> tuple[Progress, list[Task]]:
-        """Return how far the run is, and its tasks. Raises NotConverged if it cannot start."""
+        """Return the run's progress and its tasks. Raises NotConverged if it cannot start."""
         await self._client.get(Service, self._job.id)  # raises NotFound if it was removed meanwhile
         tasks = of_service(self._job, await self._client.tasks([("service", self._job.id)]))
         now, nodes = current_app().now(), {node.id: node for node in await self._client.nodes()}
@@ -160,7 +160,7 @@ async def _run_job(client: Client, job: Service) -> int:
 
 
 class _Printer:
-    """Prints each line of the tasks' logs once, however often they are read."""
+    """Prints the tasks' logs, skipping the lines that it has printed already."""
 
     def __init__(self, client: Client) -> None:
         self._client = client

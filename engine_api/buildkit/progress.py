@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import hashlib
-import re
 from collections.abc import Sequence
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.clock import Clock
-
-_STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
+from pyswarm.images.dockerfiles import STEP_LINE
 
 
 class Steps:
@@ -31,7 +29,7 @@ class Steps:
 
     def line(self, text: str) -> pb.StatusResponse:
         """Handle one line of buildah's output."""
-        if found := _STEP.match(text):
+        if found := STEP_LINE.match(text):
             return self.begin(f"[{found[1]}] {found[2]}")
         if self._current is None:
             return self.begin("[internal] prepare")

@@ -21,10 +21,10 @@ from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
 from pyswarm.api.node_commands import RED, BuildImage, InspectImage, PruneImages
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.dockerfiles import STEP_LINE
 from pyswarm.images.references import familiar
 from pyswarm.remote import node_client
 
-_STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 _LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
 _FAILED = re.compile(r'building at STEP "RUN (.*)": exit status (\d+)', re.DOTALL)
 _DOCKER_ERRORS = (
@@ -116,7 +116,7 @@ def printed(text: str) -> Line | None:
         return None
     if text.startswith(RED):
         return {"stream": f"{text}\n{_PLAIN}"}
-    step = _STEP.match(text)
+    step = STEP_LINE.match(text)
     return {"stream": f"Step {step[1]} : {step[2]}\n" if step is not None else f"{text}\n"}
 
 

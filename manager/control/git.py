@@ -53,7 +53,7 @@ class GitService:
         return await self.controller.read_latest(read)
 
     async def connect(self, request: ConnectGitRequest, peer: Peer) -> Empty:
-        """Store the connection, once the leader has been able to read the repository with it."""
+        """Connect a stack to a repository. Raises Invalid if the leader cannot read it with these settings."""
         if not STACK_NAME.fullmatch(request.stack):
             raise Invalid(f"invalid stack name: {request.stack!r}: use at most 63 letters, digits, - and _")
         check_settings(request.settings)
@@ -89,7 +89,9 @@ class GitService:
         former = view.get(GitSource, request.stack)
         if former is None or former.settings.url != request.settings.url:
             return source
-        return replace(source, webhook_key=former.webhook_key, host_keys=former.host_keys)
+        return replace(
+            source, webhook_key=former.webhook_key, host_keys=former.host_keys, broken=former.broken
+        )
 
     def _new_key(self) -> bytes:
         return self.builder.seal(secrets.token_hex(32).encode())
@@ -134,11 +136,13 @@ class GitService:
         return GitWebhookKeyResponse(key=self.builder.unseal(sealed).decode())
 
     async def webhook(self, request: GitWebhookRequest, peer: Peer) -> Empty:
-        """Check the repository now. The body is not interpreted, so a replayed request can deploy nothing by itself."""
+        """Verify a webhook's signature and poll the repository now. The payload is ignored, so a replayed request
+        cannot choose what is deployed."""
         source = await self.controller.read(lambda view: view.get(GitSource, request.stack))
         if source is None or not _signed(request, self.builder.unseal(source.webhook_key)):
             raise PermissionDenied(
-                "the request is not signed with the webhook secret of a stack with this name"
+                "the webhook's signature is wrong, or this stack has no repository: `pyswarm stack git webhook STACK` "
+                "prints the secret"
             )
         self.follower.check_soon(request.stack)
         return Empty()

@@ -37,7 +37,11 @@ class ChannelService:
     async def add(self, request: AddChannelRequest, peer: Peer) -> Empty:
         for name in (request.name, *request.stacks):
             if not _NAME.fullmatch(name):
-                shown = "a URL is given as a name" if "://" in name else f"invalid name: {name[:80]!r}"
+                shown = (
+                    "the channel's name must come before its URL"
+                    if "://" in name
+                    else f"invalid name: {name[:80]!r}"
+                )
                 raise Invalid(f"{shown}: use at most 63 letters, digits, - and _")
         if len(request.stacks) > MAX_STACKS:
             raise Invalid(f"a channel can be limited to at most {MAX_STACKS} stacks")
@@ -76,7 +80,7 @@ class ChannelService:
         return Empty()
 
     async def test(self, request: ChannelRequest, peer: Peer) -> Empty:
-        """Send a message now, ahead of the channel's outbox."""
+        """Send a test message immediately, without queueing it behind the channel's waiting messages."""
         channel = await self.controller.read_latest(lambda view: _named(view, request.name))
         notice = Notice(
             level="info", title="Test from pyswarm", body=f"The notification channel {channel.id} works."
@@ -84,7 +88,7 @@ class ChannelService:
         try:
             await delivery.send(self.builder.unseal(channel.url).decode(), notice)
         except delivery.NotDelivered as error:
-            raise Invalid(f"notification channel {channel.id} did not take the message: {error}") from None
+            raise Invalid(f"cannot deliver to notification channel {channel.id}: {error}") from None
         return Empty()
 
 

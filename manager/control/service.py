@@ -21,6 +21,7 @@ from manager.control.auth.rbac import Access, access_of, stack_of
 from manager.control.auth.redaction import blanked, box
 from manager.control.auth.users import UserService, shown, users_of
 from manager.control.auth.users import named as named_user
+from manager.control.builds import BuildTracker
 from manager.control.certificates import DomainService
 from manager.control.desired import StillThere
 from manager.control.events import Events
@@ -33,6 +34,7 @@ from manager.control.ui_certificate import with_page_key
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
+from manager.git import builds as git_builds
 from manager.git import sources as git_sources
 from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
@@ -80,7 +82,7 @@ from pyswarm.api import (
     UnlockKeyResponse,
     UpdateRequest,
 )
-from pyswarm.api.node_commands import PruneImages
+from pyswarm.api.node_commands import BuildImage, PruneImages
 from pyswarm.clock import Clock, encode_id
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable, named
@@ -194,6 +196,8 @@ class Control:
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
         self.updater = ImageUpdater(controller, builder, clock, self._images)
+        self._builds = BuildTracker(controller, clock)
+        self.builds = self._builds.builds
         channels = ChannelService(controller, builder)
         self.channels, self.add_channel = channels.channels, channels.add
         self.remove_channel, self.test_channel = channels.remove, channels.test
@@ -609,18 +613,21 @@ class Control:
             )
         if first.verb == PruneImages.verb:
             first = await self._controller.read(partial(reading.keeping_images, command=first))
+        if first.verb == BuildImage.verb:
+            first = await self._controller.read(partial(git_builds.confined, command=first))
         node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
+        first = replace(first, node=node_id)
         async with (
-            self._broker.ask(
-                node_id, Demand(id="", command=replace(first, node=node_id)), COMMAND_DEPTH
-            ) as conversation,
+            self._broker.ask(node_id, Demand(id="", command=first), COMMAND_DEPTH) as conversation,
             run_concurrently(_feed_command(conversation, messages)),
         ):
-            async for answer in conversation.answers():
-                if (reply := answer.reply) is not None:
-                    yield await self._shown(first.verb, reply, peer)
-                    if reply.kind in ("result", "error"):
-                        return
+            with self._builds.tracking(first, peer) as note:
+                async for answer in conversation.answers():
+                    if (reply := answer.reply) is not None:
+                        note(reply)
+                        yield await self._shown(first.verb, reply, peer)
+                        if reply.kind in ("result", "error"):
+                            return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
     async def _shown(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:

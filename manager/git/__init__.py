@@ -1,4 +1,4 @@
 """Deploys from git (GitOps).
 
-`remote` runs git, `follower` decides when to check a repository and deploy, and `sources` updates a stack's
-`GitSource`. A child process, `cli.releases.git_job`, loads, builds and deploys each commit."""
+`follower` polls each stack's repository, `remote` runs git, `sources` updates the stored `GitSource`, and `builds`
+sandboxes the image builds. A child process, `cli.releases.git_job`, loads, builds and deploys each commit."""

@@ -1,7 +1,7 @@
-"""Checks the stacks' repositories for new commits and has them deployed, on the leader.
+"""Polls the stacks' git repositories and deploys their new commits. Runs on the leader.
 
-Only the time of the next check is kept in memory. A new leader checks every repository at once, and so repeats an
-attempt that was cut short."""
+Only the time of the next check is kept in memory. A new leader checks every repository immediately, and so restarts
+a deploy that was interrupted."""
 
 from __future__ import annotations
 
@@ -26,23 +26,25 @@ from manager.git.remote import GitFailed, Remote
 from manager.notifications import outbox
 from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
+from manager.releases import deploys
 from manager.state import Changed, View
 from pyswarm.api import GitInputs, GitJob, GitJobResult
 from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
-from pyswarm.objects import GitSource, StackRevision
+from pyswarm.objects import BrokenCommit, GitSource, StackRevision
 from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
 
 CHECKS, DEPLOYS = 8, 2
-"""How many repositories are asked for their commit, and how many are fetched and built, at the same time."""
+"""The maximum numbers of concurrent polls, and of concurrent fetches and builds."""
 JOB_TIMEOUT = 3600.0
 RETRY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
-"""A failed check is repeated after `RETRY` seconds, times the number of failures. After `QUICK_RETRIES` of those its
-error is stored, and it is repeated at the next poll, or after `SLOW_RETRY` seconds without polling."""
-MAX_ERROR, MAX_WARNINGS = 3000, 20
+"""A failed check is retried `QUICK_RETRIES` times, with a delay that grows by `RETRY` seconds each time. Then its error
+is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is off."""
+MAX_ERROR, MAX_WARNINGS, MAX_BROKEN = 3000, 20, 10
+"""The most that a source stores: characters of an error, warnings, and broken commits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +108,7 @@ class GitFollower:
 
     @asynccontextmanager
     async def opened(self, source: GitSource) -> AsyncGenerator[Remote]:
-        """Yield the source's repository, with the credentials that its author may use now."""
+        """Open the repository with its credentials, if the user who connected it may still use them."""
         secret = await self._controller.read(
             lambda view: sources.credentials(view, self._builder, source, self._clock.now())
         )
@@ -114,7 +116,8 @@ class GitFollower:
             yield repository
 
     async def _check(self, stack: str) -> None:
-        """Deploy the stack's commit if it is new. No failure may stop the other stacks, or the leader."""
+        """Poll the stack's repository, and deploy its commit if it is new. Errors are recorded instead of raised, so
+        that they stop neither the other stacks nor the leader."""
         self._due[stack] = self._clock.monotonic() + SLOW_RETRY
         with suppress(Unavailable, Conflict):
             source = await self._controller.read(lambda view: view.get(GitSource, stack))
@@ -147,7 +150,7 @@ class GitFollower:
     async def _change(
         self, source: GitSource, change: Callable[[GitSource, Transaction], GitSource]
     ) -> GitSource:
-        """Change the stored source and return it. Raises Conflict if it was replaced or removed."""
+        """Update the stored `GitSource` and return it. Raises Conflict if a user has replaced or removed it."""
 
         def write(tx: Transaction) -> GitSource:
             stored = tx.view.get(GitSource, source.id)
@@ -174,7 +177,8 @@ class GitFollower:
 
     @asynccontextmanager
     async def _directory(self, stack: str) -> AsyncGenerator[Path]:
-        """Yield an empty directory. Its name is always the same, so that builds find their previous context."""
+        """Yield an empty directory for a checkout. A stack always gets the same path, so that the node can reuse
+        its copy of the build context."""
         self._workspace.checkouts.mkdir(mode=0o700, parents=True, exist_ok=True)
         directory = self._workspace.checkouts / hashlib.sha256(stack.encode()).hexdigest()[:24]
         await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
@@ -198,8 +202,8 @@ class GitFollower:
         else:
             result = await self._run_job(source, subject, directory / "files")
         if result.outcome == "interrupted":
-            raise GitFailed(f"commit {commit[:7]} is not deployed yet: {result.error}")
-        await self._change(source, partial(_concluded, source.attempt, result))
+            raise GitFailed(f"commit {commit[:7]} could not be deployed this time: {result.error}")
+        await self._change(source, partial(_concluded, source.attempt, subject, result))
 
     async def _run_job(self, source: GitSource, subject: str, checkout: Path) -> GitJobResult:
         job = GitJob(
@@ -225,40 +229,50 @@ class GitFollower:
 
 
 def _connection(source: GitSource) -> object:
-    """Return a value that changes when a running check is obsolete."""
+    """Return the settings that a running check depends on. The check is cancelled when they change."""
     return source.settings, source.author_id, source.inputs, source.paused
 
 
 def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
-    """Return each stack's connection, and the stacks that may be checked now."""
+    """Return the `_connection` of each stack that has a repository, and the stacks that may be checked now."""
     found = list(view.all(GitSource))
     return {each.id: _connection(each) for each in found}, {s.id for s in found if sources.may_start(view, s)}
 
 
 def _begun(commit: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Give the source a new attempt, unless a deploy or a rollback during the fetch has made it unwanted."""
+    """Start an attempt to deploy the commit, unless it was deployed, or following was paused, during the fetch."""
     if not source.requested and (commit == source.commit or not sources.following(source)):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 
 
 def _troubled(error: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Record why checks fail. A user's request is kept only for a stack that is checked again anyway."""
+    """Store the error of a failing check. A deploy that a user requested stays pending only if the stack is polled."""
     return replace(
         sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
     )
 
 
-def _concluded(attempt: str, result: GitJobResult, source: GitSource, tx: Transaction) -> GitSource:
-    """Record how a job has ended. One that deployed has already marked its commit as done."""
+def _concluded(
+    attempt: str, subject: str, result: GitJobResult, source: GitSource, tx: Transaction
+) -> GitSource:
+    """Store the result of a commit's deploy job: its warnings, or its error and a notification."""
     if result.outcome == "deployed":
         return replace(source, warnings=tuple(each[:500] for each in result.warnings[:MAX_WARNINGS]))
     if source.attempt != attempt:
         return source
     failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."
     log.warning("commit %s of stack %s is broken: %s", source.preparing[:7], source.id, failure)
+    entry = BrokenCommit(commit=source.preparing, subject=deploys.one_line(subject), error=failure, at=tx.now)
+    earlier = (each for each in source.broken if each.commit != entry.commit)
     broken = replace(
-        sources.idle(source), commit=source.preparing, revision=0, failure=failure, warnings=(), trouble=""
+        sources.idle(source),
+        commit=entry.commit,
+        revision=0,
+        failure=failure,
+        warnings=(),
+        trouble="",
+        broken=(*earlier, entry)[-MAX_BROKEN:],
     )
     outbox.post(tx, broken_commit(broken))
     return broken

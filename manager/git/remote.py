@@ -1,4 +1,4 @@
-"""Reads a repository with the git program, which gets none of the manager's own configuration or credentials."""
+"""Reads a remote repository with the git program, isolated from the manager's own git configuration and credentials."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from pyswarm.validation.git import COMMIT, PROTOCOLS, uses_ssh
 
 LIST_TIMEOUT, FETCH_TIMEOUT = 30.0, 600.0
 MAX_BYTES, MAX_FILES = 1 << 30, 200_000
-"""The limits on one commit's files."""
+"""The maximum total size and number of the files in one commit."""
 _INHERITED = (
     "PATH",
     "SSL_CERT_FILE",
@@ -41,7 +41,7 @@ class GitFailed(PyswarmError):
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """What a ref points to."""
+    """A branch or tag on the server, and its commit."""
 
     ref: str
     """The ref's full name."""
@@ -50,10 +50,10 @@ class Head:
 
 @contextmanager
 def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: Path) -> Generator[Remote]:
-    """Yield the repository. Its credentials are in files below `private` meanwhile. Raises Invalid if they are not of
-    the kind that the URL needs."""
+    """Yield the repository, with its credentials in temporary files below `private`. Raises Invalid if the credentials
+    do not suit the URL, such as a token for an SSH URL."""
     if shutil.which("git") is None:
-        raise GitFailed("git is not installed on the leading manager: run `pyswarm setup` on every manager")
+        raise GitFailed("git is not installed on the leader: run `pyswarm setup` on every manager")
     private.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=private) as home:
         utf16 = credentials.startswith((b"\xff\xfe", b"\xfe\xff"))
@@ -67,7 +67,8 @@ def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: P
 
 
 def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mapping[str, str]:
-    """Host keys in the secret, next to the private key, are the only ones accepted. Without any, the first is kept."""
+    """Return git's settings for SSH. If the secret has `known_hosts` lines after its private key, only those host keys
+    are accepted. Otherwise the server's key is trusted on first use."""
     key = _KEY.search(text)
     if key is None:
         raise Invalid(f"secret {settings.secret} has no SSH private key, which {settings.url} needs")
@@ -90,7 +91,8 @@ def _ssh(settings: GitSettings, text: str, host_keys: str, home: Path) -> Mappin
 
 
 def _http(settings: GitSettings, text: str, home: Path) -> Mapping[str, str]:
-    """git's credential store answers only for the URL's own server, so a redirect cannot take the token elsewhere."""
+    """Return git's settings for HTTP authentication. They use git's credential store, which gives the token only to the
+    URL's own server, so a redirect cannot leak it."""
     if not settings.secret:
         return {}
     if not text or "\n" in text:
@@ -148,7 +150,7 @@ class Remote:
         return commit, subject
 
     async def check_out(self, commit: str, repository: Path, directory: Path) -> None:
-        """Write the commit's files to a new directory. Raises Invalid if they exceed the limits, or git refuses one."""
+        """Write the commit's files to a new directory. Raises Invalid if they exceed the size limits."""
         refusal = Invalid(f"the commit has more than {MAX_FILES} files or {MAX_BYTES >> 20} MiB")
         try:
             listing = await self._git("ls-tree", "-rtl", commit, inside=repository, most=MAX_FILES * 256)

@@ -1,4 +1,5 @@
-"""The rules for a stack's `GitSource`: when it is checked, what it may do, and how deploys and rollbacks change it."""
+"""The rules for a stack's connection to a git repository (`GitSource`): when the repository is polled, which
+permissions it has, and how deploys and rollbacks update the record."""
 
 from __future__ import annotations
 
@@ -21,8 +22,8 @@ def following(source: GitSource) -> bool:
 
 
 def may_start(view: View, source: GitSource) -> bool:
-    """Return whether to look for a commit to deploy. A new commit waits for the outcome of the previous one, and for
-    its rollback. A user's request waits only for `pre_deploy` commands."""
+    """Return whether to look for a commit to deploy. Polling pauses while a revision is rolling out or back. A deploy
+    that a user has requested waits only for running `pre_deploy` commands."""
     revisions = view.revisions(source.id)
     if source.requested:
         return not any(each.state == "pre_deploy" for each in revisions)
@@ -30,13 +31,13 @@ def may_start(view: View, source: GitSource) -> bool:
 
 
 def idle(source: GitSource) -> GitSource:
-    """Return the source without its request and attempt, so that the attempt's deploy will be refused."""
+    """Return the source with any pending or running deploy cancelled. The leader then refuses that job's deploy."""
     return replace(source, requested=False, attempt="", preparing="")
 
 
 def credentials(view: View, builder: Builder, source: GitSource, now: float) -> bytes:
-    """Return the value of the source's secret. Raises PermissionDenied unless the user who connected the repository may
-    still deploy the stack, and NotFound unless they may use that secret."""
+    """Return the repository's token or SSH key. Raises PermissionDenied unless the user who connected the repository
+    may still deploy the stack, and NotFound unless they may use that secret."""
     stack, name = source.id, source.settings.secret
     try:
         access = access_of(view, Peer("user", source.author_id) if source.author_id else Peer("admin"), now)
@@ -69,7 +70,11 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         response = deploys.deploy(tx, builder, request, access)
         access.judge(tx.view, tx.changes)
     except PermissionDenied as error:
-        hint = ". To give it to the repository, connect it with --privileged" if limited else ""
+        hint = (
+            ". To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"
+            if limited
+            else ""
+        )
         raise PermissionDenied(f"{error}{hint}") from None
     number = response.stack_revision.number if response.stack_revision is not None else 0
     tx.put(
@@ -79,7 +84,7 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:
-    """Warn a user who deploys a stack that follows a repository."""
+    """Add a warning to a manual deploy if the stack follows a repository, whose next commit will replace it."""
     source = view.get(GitSource, stack)
     if source is None or not following(source):
         return response
@@ -91,7 +96,7 @@ def with_note(view: View, stack: str, response: DeployResponse) -> DeployRespons
 
 
 def pause_after_rollback(tx: Transaction, stack: str, response: DeployResponse) -> DeployResponse:
-    """Stop following, because the next commit would bring back what the user has rolled back."""
+    """Pause deploys from git after a manual rollback, because the next commit would bring the bad change back."""
     source = tx.view.get(GitSource, stack)
     if source is None:
         return response

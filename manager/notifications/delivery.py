@@ -1,4 +1,4 @@
-"""Empties the channels' outboxes, on the leader. Each channel has its own task, and each message its own process."""
+"""Sends the queued notifications, on the leader. Each channel has its own task, so a dead one delays no other."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ FIRST_RETRY, LONGEST_RETRY = 5.0, 300.0
 EXPIRY = 24 * 3600.0
 """Seconds after which a message that keeps failing is dropped, so that it cannot hold up the others."""
 DELAYED = 120.0
-"""A message that has waited for this many seconds says when it was written."""
+"""Seconds of delay after which a message gets a note with its original time."""
 
 
 class NotDelivered(PyswarmError):
@@ -36,8 +36,8 @@ class NotDelivered(PyswarmError):
 
 
 async def send(url: str, notice: Notice | None) -> str:
-    """Send the message, or for None only check the URL. Returns the name of the URL's service. Raises Invalid for the
-    URL, and NotDelivered."""
+    """Send the message in a child process; with None, only validate the URL. Returns the name of the URL's service,
+    such as Slack. Raises Invalid for a bad URL, and NotDelivered."""
     message = notice and {"title": notice.title, "body": notice.body, "level": notice.level}
     request = json.dumps({"url": url, "message": message}).encode()
     try:
@@ -98,13 +98,13 @@ class Delivery:
             notice = channel.outbox[0]
             error = await self._attempt(channel, notice)
             if error and error != channel.error:
-                log.warning("notification channel %s does not take its messages: %s", name, error)
+                log.warning("cannot deliver to notification channel %s: %s", name, error)
             await self._store(partial(_attempted, name, notice, error))
             await asyncio.sleep(pause if error else 0)
             pause = min(2 * pause, LONGEST_RETRY) if error else FIRST_RETRY
 
     async def _attempt(self, channel: Channel, notice: Notice) -> str:
-        """Send one message, and return why that failed, or ""."""
+        """Send one message. Returns the error, or "" on success."""
         if self.clock.now() - notice.at > DELAYED:
             notice = replace(notice, body=f"{notice.body}\n(This message is from {utc(notice.at)}.)")
         try:
@@ -114,7 +114,7 @@ class Delivery:
         return ""
 
     async def _store(self, mutation: Callable[[Transaction], None]) -> None:
-        """Keep trying, because the message would otherwise be sent again."""
+        """Store the result of a delivery, retrying until that succeeds. Otherwise the message would be sent twice."""
         while True:
             with suppress(Unavailable, Conflict):
                 return await self.controller.submit(mutation)

@@ -1,4 +1,4 @@
-"""The one message that each deploy gets. Pure."""
+"""Writes the notification for a finished deploy, or for a git commit that could not be deployed. Pure."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ LOG_LINES = 5
 
 
 def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice]]:
-    """Yield the revisions that ended after `since` and whose message is due, oldest first. An automatic rollback has no
-    message of its own: that of the failed revision waits for it."""
+    """Yield the revisions that ended after `since` and whose message is due, oldest first. The message about a failed
+    revision waits for the end of its automatic rollback, and reports both."""
     ended = (each for each in view.all(StackRevision) if each.state in ("succeeded", "failed"))
     due = (
         each
@@ -25,8 +25,7 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
     for revision in sorted(due, key=lambda each: each.finished_at):
         history = view.revisions(revision.stack)
         back = next((each for each in history if each.number == revision.rolled_back_by), None)
-        automatic = any(each.rolled_back_by == revision.number for each in history)
-        if not automatic and (back is None or not in_progress(back)):
+        if back is None or not in_progress(back):
             yield (
                 revision,
                 _succeeded(revision) if revision.state == "succeeded" else _failed(view, revision, back),
@@ -86,7 +85,7 @@ def log_excerpt(output: str) -> str:
 
 
 def broken_commit(source: GitSource) -> Notice:
-    """Return the message for a commit that made no revision."""
+    """Return the notification for a commit that failed before any service was changed."""
     return Notice(
         topic="deploy-failure",
         stack=source.id,

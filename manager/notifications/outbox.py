@@ -21,7 +21,7 @@ def wants(channel: Channel, notice: Notice) -> bool:
 
 
 def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = None) -> None:
-    """Queue the message for those of the channels (by default, of all) that want it."""
+    """Queue the message for each of the `channels` (by default, all) whose filters it passes."""
     body = notice.body if len(notice.body) <= MAX_BODY else f"{notice.body[:MAX_BODY]}..."
     title = " ".join(notice.title.split())[:MAX_TITLE]
     for channel in list(tx.view.all(Channel) if channels is None else channels):

@@ -1,4 +1,4 @@
-"""The cluster's lasting problems, in the words of `pyswarm why`. Pure."""
+"""Finds the cluster problems that deserve a notification. Their text comes from `pyswarm why`. Pure."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
 
 CRASHES = 3
-"""The consecutive failures of a slot that count as a crash loop."""
+"""The number of consecutive failures of one replica that count as a crash loop."""
 _CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
-"""The checks of a node whose findings are reported even if they are not severe."""
+"""The node health checks whose mere warnings are reported too, each with its notification topic."""
 _EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)
 
 
@@ -42,7 +42,7 @@ class Problem:
     key: str
     """Identifies the problem for as long as it lasts."""
     notice: Notice | None = None
-    """None for a state that is not worth a message, but does not resolve an incident either."""
+    """None if the state is unclear: it neither opens an incident nor resolves an open one."""
     log_of: str = ""
     """The id of a task whose last log lines belong in the message."""
 
@@ -118,7 +118,7 @@ def _in_crash_loop(task: Task, now: float) -> bool:
 
 
 def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
-    """Return whether a deploy's message covers the service's failures, or is going to."""
+    """Return whether a deploy caused the service's failures. That deploy's notification then reports them."""
     history = view.revisions(recorded_stack(service.spec))
     last = current(history)
     if last is None or service.spec.name not in last.changed:

@@ -1,4 +1,4 @@
-"""Sends one message with Apprise: a child process of the leader, which never imports that library itself.
+"""Sends one notification with Apprise. It runs as a child process, so that the manager never loads that library.
 
 Standard input has `{"url", "message": {"title", "body", "level"} or null}`, and standard output gets `{"service",
 "error"}`. An empty `service` means that the URL is invalid."""
@@ -23,7 +23,7 @@ _INVALID = (
 
 
 class _Warnings(logging.Handler):
-    """Collects Apprise's warnings, which is where it says why something failed."""
+    """Collects Apprise's log warnings, its only report of why a message failed."""
 
     def __init__(self) -> None:
         super().__init__(logging.WARNING)
@@ -48,7 +48,7 @@ def _service(url: str) -> apprise.NotifyBase | None:
 
 
 def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
-    """Return the name of the URL's service, and the error."""
+    """Send the message, if any. Returns the name of the URL's service, and the error or ""."""
     try:
         service = _service(url)
     except ValueError:
@@ -62,9 +62,8 @@ def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
     sent = apprise.Apprise(service, asset=_ASSET).notify(
         title=message["title"], body=message["body"], notify_type=message["level"], body_format="text"
     )
-    return str(service.service_name), "" if sent else " ".join(
-        dict.fromkeys(warnings.texts)
-    ) or "the message was refused"
+    error = " ".join(dict.fromkeys(warnings.texts)) or "the message was refused"
+    return str(service.service_name), "" if sent else error
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Turns finished deploys and lasting problems into messages, on the leader.
+"""Queues notifications for finished deploys and persistent problems. Runs on the leader.
 
-What has been reported is stored, so a new leader repeats nothing. Only the waits before an incident is opened or
-resolved are counted in memory, and a new leader starts them again."""
+A problem that has been reported is stored as an `Incident`, so a new leader does not report it again. Only the timers
+before an incident is opened or resolved are in memory, and a new leader restarts them."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from pyswarm.objects import Channel, Incident, Notice, ProxyReport, StackRevisio
 log = logging.getLogger(__name__)
 
 PERIOD = 5.0
-"""Seconds between searches for problems. There are none while the cluster has no channel."""
+"""Seconds between scans for problems. No scan runs while the cluster has no notification channel."""
 OPEN_AFTER, RESOLVE_AFTER = 15.0, 30.0
 """The seconds for which a problem must last to be reported, and must be gone to be resolved."""
 AT_ONCE = 20
@@ -43,9 +43,9 @@ class Watcher:
     _seen: dict[str, tuple[float, problems.Problem]] = field(
         init=False, default_factory=dict[str, tuple[float, problems.Problem]]
     )
-    """By incident id: since when a problem has been there, and its latest message."""
+    """By incident id: when the problem was first seen, and its latest state."""
     _gone: dict[str, float] = field(init=False, default_factory=dict[str, float])
-    """By incident id: since when its problem has been gone."""
+    """By incident id: when the problem disappeared."""
 
     async def run(self) -> None:
         self.controller.observe(self._observe)
@@ -74,8 +74,8 @@ class Watcher:
             await self._report_problems()
         except (Unavailable, Conflict) as error:
             log.warning("notifications could not be stored: %s", error)
-        except Exception:  # no message is worth this manager's leadership
-            log.exception("looking for something to report failed unexpectedly")
+        except Exception:  # a bug here must not stop the leader
+            log.exception("the scan for notifications failed unexpectedly")
 
     async def _report_problems(self) -> None:
         found, incidents = await self.controller.read(
@@ -96,7 +96,7 @@ class Watcher:
             if (
                 notice
                 and now - since >= OPEN_AFTER
-                and await self.controller.read(partial(_untold, id, notice))
+                and await self.controller.read(partial(_not_notified, id, notice))
             ):
                 excerpt = deploys.log_excerpt(await self.last_lines(problem.log_of)) if problem.log_of else ""
                 notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
@@ -122,17 +122,17 @@ def _report_deploys(tx: Transaction) -> None:
         tx.put(replace(revision, reported=True))
 
 
-def _untold(id: str, notice: Notice, view: View) -> list[Channel]:
-    """Return the channels that want an incident's message and have not had it."""
-    told = incident.channels if (incident := view.get(Incident, id)) is not None else ()
-    return [each for each in view.all(Channel) if each.id not in told and outbox.wants(each, notice)]
+def _not_notified(id: str, notice: Notice, view: View) -> list[Channel]:
+    """Return the channels whose filters match an incident and that have not been notified of it yet."""
+    notified = incident.channels if (incident := view.get(Incident, id)) is not None else ()
+    return [each for each in view.all(Channel) if each.id not in notified and outbox.wants(each, notice)]
 
 
 def _open(id: str, notice: Notice, lasted: float, tx: Transaction) -> None:
     incident = tx.view.get(Incident, id) or Incident(
         id=id, notice=replace(notice, body="", at=tx.now - lasted)
     )
-    channels = _untold(id, notice, tx.view)
+    channels = _not_notified(id, notice, tx.view)
     outbox.post(tx, notice, channels)
     tx.put(replace(incident, channels=(*incident.channels, *(each.id for each in channels))))
 

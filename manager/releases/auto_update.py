@@ -1,6 +1,7 @@
-"""Follows the tags of services with `auto_update`, on the leader. A new digest becomes an atomic revision.
+"""Updates services that have `auto_update` when their image tag points to a new digest. Runs on the leader. Each update
+is a revision of the stack, and is rolled back if it fails.
 
-Only the time of the last check is kept in memory, so a new leader checks every tag at once."""
+Only the time of the last check is kept in memory, so a new leader checks every tag immediately."""
 
 from __future__ import annotations
 
@@ -30,9 +31,9 @@ from pyswarm.status.revisions import in_progress, recorded_stack
 log = logging.getLogger(__name__)
 
 RETRY, PATIENCE = 60.0, 2
-"""A failed check is repeated after at most `RETRY` seconds. Its error is stored after `PATIENCE` such repeats."""
+"""A failed check is repeated after at most `RETRY` seconds. Its error is shown after `PATIENCE` retries."""
 PAUSE = 1.0
-"""The least seconds between two rounds of checks."""
+"""The minimum number of seconds between two rounds of checks."""
 MAX_REJECTED = 100
 CHECKS = 16
 """The most stacks whose tags are checked at the same time."""
@@ -53,7 +54,7 @@ def _watched(view: View) -> list[Service]:
 
 
 def _undone(view: View, service: Service) -> Iterator[str]:
-    """Yield the images that came with a failed revision, and those that a rollback took away."""
+    """Yield the images that a failed revision introduced, and those that a rollback replaced."""
     for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
         if revision.state == "failed" and service.spec.name in revision.changed:
             yield from sorted(set(revision.images) - set(before.images))
@@ -65,8 +66,8 @@ def _undone(view: View, service: Service) -> Iterator[str]:
 
 
 def watch_of(view: View, service: Service) -> ImageWatch:
-    """Return the service's record, with the digests that its stack's history rules out. The record outlives that
-    history. A digest that a user has deployed again is no longer ruled out."""
+    """Return the service's `ImageWatch`, updated with the digests that have failed or were rolled back. They stay
+    rejected after their revisions have left the history, until a user deploys them again."""
     watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
     undone = (each for each in _undone(view, service) if _tag(each) == _tag(running))
     rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]
@@ -74,7 +75,7 @@ def watch_of(view: View, service: Service) -> ImageWatch:
 
 
 def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
-    """Return the records to write and those to delete."""
+    """Return the `ImageWatch` records that must be updated, and those whose service is gone."""
     wanted = {service.id: watch_of(view, service) for service in _watched(view)}
     changed = [each for id, each in wanted.items() if each != (view.get(ImageWatch, id) or ImageWatch(id=id))]
     return changed, [each for each in view.all(ImageWatch) if view.get(Service, each.id) is None]
@@ -114,7 +115,7 @@ class ImageUpdater:
                 except (Unavailable, Conflict) as error:
                     log.warning("image updates could not be stored: %s", error)
                     wait = RETRY
-                except Exception:  # no answer of a registry may end this manager's leadership
+                except Exception:  # an unexpected response from a registry must not stop the leader
                     log.exception("checking for new images failed unexpectedly")
                     wait = RETRY
                 await asyncio.sleep(PAUSE)
@@ -158,7 +159,8 @@ class ImageUpdater:
         return min(map(self._due_at, services), default=math.inf) - self.clock.monotonic()
 
     async def _check(self, stack: str, services: Sequence[Service]) -> None:
-        """Update the services whose tag has moved, together, so that those that share an image stay alike."""
+        """Update the services whose tag has a new digest in one revision, so that services that share an image run the
+        same version."""
         errors, moved = dict.fromkeys((each.id for each in services), ""), list[tuple[Service, ServiceSpec]]()
         for service in services:
             try:

@@ -26,13 +26,13 @@ _File = TypeVar("_File", Secret, Config)
 
 
 def services_of(view: View, stack: str) -> list[Service]:
-    """Return the services that the stack's revisions record, sorted by name."""
+    """Return the stack's services, without one-off jobs, sorted by name."""
     found = (s for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete)
     return sorted(found, key=lambda service: service.spec.name)
 
 
 def snapshot(view: View, stack: str) -> RevisionContent:
-    """Return what the stack consists of now."""
+    """Return the stack's current services, networks, volumes, secrets and configs."""
     services = [service.spec for service in services_of(view, stack)]
     containers = [spec.task.container for spec in services]
     routed = (view.by_name(Secret, name) for spec in services for name in domain_secrets(spec))
@@ -65,13 +65,13 @@ def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_Fi
 
 
 def essence(spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec without what scaling, stopping and restarting change. Those operations make no revision."""
+    """Return the spec without the fields that scaling, stopping and restarting change, which make no new revision."""
     task = replace(spec.task, force_update=0)
     return replace(spec, task=task, mode=replace(spec.mode, replicas=0), stopped=False)
 
 
 def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> StackSources | None:
-    """Return the request's sources, with each secret or config file referring to the version that the deploy chose."""
+    """Return the deploy's files as they are stored: the file of a secret or config is replaced by that object's id."""
     sources = request.release.sources
     if sources is None:
         return None

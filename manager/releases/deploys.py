@@ -1,4 +1,4 @@
-"""The steps of a revision's life: a deploy or rollback starts it, and its outcome ends it. Each is one mutation."""
+"""Deploys and rolls back stacks as revisions, and records each revision's outcome. Each step is one transaction."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.revisions import current, recorded_stack, rollback_target
 
 MAX_MESSAGE = 200
-"""The most characters of a revision's commit and message."""
+"""The maximum length of a revision's commit id and of its description."""
 
 
 def find(view: View, stack: str, number: int) -> StackRevision:
@@ -67,8 +67,8 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         author=access.name,
         author_id=access.user_id,
         trigger=release.trigger,
-        commit=_one_line(release.commit),
-        message=_one_line(release.message),
+        commit=one_line(release.commit),
+        message=one_line(release.message),
         atomic=release.atomic,
         timeout=max(0.0, release.timeout),
         services=names,
@@ -135,7 +135,7 @@ def _deployed(
 def _repeated(
     view: View, builder: Builder, request: DeployRequest, response: DeployResponse, content: RevisionContent
 ) -> StackRevision | None:
-    """Return the newest revision if the deploy only repeats it, so that running a pipeline again fills no history."""
+    """Return the newest revision if the deploy is identical to it. Rerunning a CI job then adds no revision."""
     revisions, release = view.revisions(request.stack), request.release
     if not revisions or any(each.action != "unchanged" for each in response.actions):
         return None
@@ -146,7 +146,7 @@ def _repeated(
         release.timeout,
     ):
         return None
-    if release.commit and _one_line(release.commit) != last.commit:
+    if release.commit and one_line(release.commit) != last.commit:
         return None
     recorded = contents.unpack(builder, last.content).sources
     if content.sources is None or recorded is None:
@@ -168,7 +168,8 @@ def _changed(response: DeployResponse) -> tuple[str, ...]:
     return tuple(sorted(a.name for a in response.actions if a.kind == "service" and a.action != "unchanged"))
 
 
-def _one_line(text: str) -> str:
+def one_line(text: str) -> str:
+    """Return the printable characters of the text's first line, at most `MAX_MESSAGE`."""
     return "".join(filter(str.isprintable, text.partition("\n")[0]))[:MAX_MESSAGE]
 
 
@@ -213,7 +214,7 @@ def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access:
 
 
 def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
-    """Begin these services' updates past their canary phase, which would leave most requests with the bad release."""
+    """Skip the canary phase of these services' updates. In a rollback it would keep most traffic on the bad release."""
     for service in filter(None, [tx.view.service_named(name) for name in names]):
         if (
             service.spec.canary is not None
@@ -263,7 +264,7 @@ def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
 def _apply(
     tx: Transaction, builder: Builder, stack: str, content: RevisionContent, surplus: Collection[str]
 ) -> DeployResponse:
-    """Bring the stack to a revision's content, and remove the `surplus` services."""
+    """Deploy a revision's stored specs, and remove the `surplus` services."""
     removed: list[DeployAction] = []
     for service in filter(None, map(tx.view.service_named, sorted(surplus))):
         tx.put(replace(service, pending_delete=True))
@@ -282,8 +283,9 @@ def _apply(
 def conclude(
     tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
 ) -> None:
-    """Take the next step of a revision whose rollout or command has ended. What it changes is checked against the
-    current permissions of its `author`. Raises StillThere if the step must wait for a removal."""
+    """Record the outcome of a revision's rollout or `pre_deploy` command, and start what follows: the next command, the
+    rollout or an automatic rollback. That needs the current permissions of the revision's `author`. Raises StillThere
+    if it must wait until an object has been removed."""
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")
@@ -297,12 +299,16 @@ def conclude(
     tx.put(ended)
     if outcome.failure is not None and revision.atomic:
         refusal = _attempt(tx, author, lambda access: rollback(tx, builder, revision.stack, 0, access))
-        undone_by = 0 if refusal else tx.view.revisions(revision.stack)[-1].number
-        tx.put(replace(ended, rolled_back_by=undone_by, rollback_refusal=refusal))
+        if refusal is not None:
+            tx.put(replace(ended, rollback_refusal=refusal))
+            return
+        back = tx.view.revisions(revision.stack)[-1]
+        tx.put(replace(ended, rolled_back_by=back.number))
+        tx.put(replace(back, reported=True))  # the failed revision's notification covers it
 
 
 def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
-    """Start the revision's next command or, after the last, update its services."""
+    """Start the revision's next `pre_deploy` command or, after the last one, update its services."""
     content = contents.unpack(builder, revision.content)
     revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
     if revision.pre_deploy:
@@ -319,7 +325,7 @@ def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> Non
 def _attempt(
     tx: Transaction, author: Callable[[], Access], step: Callable[[Access], object]
 ) -> Reason | None:
-    """Take a step as the revision's author. If it is refused, undo it and return why."""
+    """Run `step` with the permissions of the revision's author. If it is refused, undo it and return the reason."""
     mark = len(tx.changes)
     try:
         access = author()

@@ -23,7 +23,7 @@ seconds apart, make one revision."""
 def record(
     tx: Transaction, builder: Builder, revision: StackRevision, content: RevisionContent
 ) -> StackRevision:
-    """Number the revision and store it with its content. It ends the revision that is still deploying, if any."""
+    """Number the revision and store it with its content. A revision that is still rolling out is superseded by it."""
     history = tx.view.revisions(revision.stack)
     for earlier in history:
         if earlier.state == "deploying":
@@ -59,7 +59,7 @@ def _trim(tx: Transaction, stack: str) -> None:
 
 
 def record_changes(tx: Transaction, builder: Builder) -> None:
-    """Record the changes that a mutation other than a deploy has made to the services of stacks."""
+    """Record a revision when a stack's service is changed outside a deploy, for example by `service update`."""
     changed: dict[str, set[str]] = {}
     for change in tuple(tx.changes):
         for stack, service in _changed_services(change):
@@ -120,7 +120,7 @@ def unrecorded(builder: Builder, history: list[StackRevision], running: Revision
 
 
 def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
-    """Give the stack a revision of what runs, unless it has one."""
+    """Record the stack's running services as a revision, unless the newest revision already matches them."""
     running = contents.snapshot(tx.view, stack)
     if unrecorded(builder, tx.view.revisions(stack), running):
         record(tx, builder, _of_running(tx, stack, running), running)

@@ -1,4 +1,4 @@
-"""Decides whether a revision has succeeded or failed, by the rules that `stack deploy` waits with. Pure."""
+"""Decides whether a revision has succeeded or failed, by the same convergence rules as `stack deploy`. Pure."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from pyswarm.status.up_to_date import Known
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The end of a revision's rollout, or of one of its `pre_deploy` commands."""
+    """The result of a revision's rollout, or of one of its `pre_deploy` commands."""
 
     failure: Reason | None = None
     task: str = ""
-    """The id of a task whose log is worth keeping."""
+    """The id of the task whose last log lines are stored with the revision."""
 
 
 def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDeadline) -> Outcome | None:
-    """Return the outcome of what the revision is waiting for, or None while that is still in progress."""
+    """Return the outcome of the revision's `pre_deploy` command or rollout, or None while that is still running."""
     if revision.state == "pre_deploy":
         return _of_command(view, revision, now, deadline)
     services = _awaited(view, revision)
@@ -32,7 +32,7 @@ def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDe
 
 
 def has_converged(view: View, revision: StackRevision, now: float) -> bool:
-    """Return whether all of the revision's services run their specs, however briefly."""
+    """Return whether all of the revision's services are up to date and running, ignoring the monitor period."""
     return all(each.verdict == "stable" for each in _progress(view, revision, _awaited(view, revision), now))
 
 
@@ -84,7 +84,7 @@ def _of_services(
 
 
 def _blame(progress: Progress) -> tuple[bool, bool]:
-    """Rank a service that has trouble of its own above one that only waits for another."""
+    """Return a sort key for choosing the service to report: one that is failing ranks above one that waits for it."""
     lagging = progress.lagging
     return any(lag.troubled for lag in lagging), any(lag.needs != "service" for lag in lagging)
 

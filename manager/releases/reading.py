@@ -1,4 +1,4 @@
-"""What clients see of a stack's revisions. Pure.
+"""Returns a stack's revisions to clients, filtered by their role. Pure.
 
 Viewers see the history and the specs, as they see the running services. The files, which may hold passwords, are for
 the stack's operators. The values of secrets are for administrators who ask for them."""
@@ -63,7 +63,7 @@ def revision(
 
 def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:
     """Fill in the data of the configs and secrets that the sources refer to. Without `secrets`, a secret's is a
-    placeholder. What has been removed is left out."""
+    placeholder. Secrets and configs that were removed are left out."""
 
     def payload(id: str) -> bytes | None:
         found = view.get(Secret, id) or view.get(Config, id)

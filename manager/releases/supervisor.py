@@ -1,4 +1,4 @@
-"""Follows the revisions that are in progress to their outcome, on the leader.
+"""Watches each revision that is rolling out, and records whether it succeeded or failed. Runs on the leader.
 
 Everything that decides an outcome is stored, so a new leader continues a revision, and no client has to stay connected.
 Only the time without progress is counted in memory: a new leader starts it again."""
@@ -43,7 +43,7 @@ Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
 
 @dataclass(slots=True)
 class _Watch:
-    """What is kept in memory about one step of a revision."""
+    """The timers of a revision's current step: a `pre_deploy` command or its rollout."""
 
     step: object
     deadline: ProgressDeadline
@@ -82,7 +82,7 @@ class RevisionSupervisor:
             self._changed.set()
 
     async def _logged(self, stack: str, work: Callable[[str], Awaitable[None]]) -> None:
-        """Do the work for one stack. Its failure must not stop the others, or the leader."""
+        """Run `work` for one stack, and log its errors, so that they stop neither the other stacks nor the leader."""
         try:
             await work(stack)
         except Deposed:
@@ -101,7 +101,7 @@ class RevisionSupervisor:
         await asyncio.sleep(0)  # a read does not yield, and there may be hundreds of stacks
 
     async def advance(self, stack: str) -> None:
-        """Take the next step of the stack's revision in progress, if it has one that is due."""
+        """If the stack's running rollout or `pre_deploy` command has ended, record that and start the next step."""
         found = await self._controller.read(partial(self._decide, stack))
         if found is not None:
             revision, outcome = found
@@ -142,7 +142,7 @@ class RevisionSupervisor:
 
 
 def _step(revision: StackRevision) -> object:
-    """Return a value that changes whenever the revision starts to wait for something else."""
+    """Return a value that identifies the revision's current step: a `pre_deploy` command or its rollout."""
     return revision.id, revision.state, revision.job, revision.applied_at
 
 

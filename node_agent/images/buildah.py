@@ -45,6 +45,7 @@ class Images:
         listing = Listing(library, self._holders)
         self.list, self.inspect, self.history = listing.list, listing.inspect, listing.history
         self.tag, self.disk_use, self.manifest_size = library.tag, library.disk_use, library.manifest_size
+        self.find = library.store.find
         self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
         cleaner = Cleaner(library, self._holders, self._pulls, self.mirrors)
         self.remove, self.prune, self.collect = cleaner.remove, cleaner.prune, cleaner.collect

@@ -1,4 +1,4 @@
-"""The node command for sandboxed builds. Each user has one sandbox, which keeps its build cache."""
+"""The node command for sandboxed builds. Each user or git repository has one sandbox, which keeps its build cache."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from dataclasses import asdict
 from pathlib import Path
+from typing import TypeVar
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.interfaces import NetworkPort, Paths
-from node_agent.sandbox import jail, result
-from node_agent.sandbox.inside import CONTEXT, RESULT
+from node_agent.sandbox import bases, jail, result
+from node_agent.sandbox.inside import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits, until_exceeded
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Identified
@@ -28,10 +29,14 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
+_T = TypeVar("_T")
+
 LIFETIME = 7 * 24 * 3600.0
 """Seconds after which a build sandbox and its cache expire. Expired sandboxes are deleted at the next
 sandboxed build of any user.
 """
+_COPIED = "copied.json"
+"""A file next to each sandbox, which lists the node's images that the sandbox has a copy of."""
 _LONGEST_TEXT = 64 * 1024
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin",
@@ -75,14 +80,24 @@ class SandboxedBuilds:
         async with self._locks[request.owner]:
             try:
                 await asyncio.to_thread(_prepare, directory)
-                await self._supervise(self._run(request, directory, exchange), directory)
+                copied = await self._supervise(self._run(request, directory, exchange), directory)
                 await asyncio.to_thread(result.copy_image, directory / "store" / RESULT, directory / RESULT)
                 (image,) = await self._images.load(directory / RESULT)
+                for tag in request.tags:
+                    await self._images.tag(image, tag)
+                bases.note_copied(directory / _COPIED, copied | bases.local(self._images, request.tags))
             finally:
                 await asyncio.to_thread(_clean, directory)
-        for tag in request.tags:
-            await self._images.tag(image, tag)
         return {"id": image.removeprefix("sha256:")}
+
+    async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
+        """Save the node's images that the build needs and the sandbox lacks, for it to load. Returns their ids."""
+        work, known = directory / "work", bases.copied(directory / _COPIED)
+        needed = bases.local(self._images, await asyncio.to_thread(bases.named_by, request, work / CONTEXT))
+        if missing := [name for name, id in needed.items() if known.get(name) != id]:
+            await self._images.save(missing, work / BASES)
+            os.chown(work / BASES, jail.FIRST_ID, jail.FIRST_ID)
+        return needed
 
     async def _delete_old(self) -> None:
         """Delete the idle sandboxes that are older than `LIFETIME`."""
@@ -108,7 +123,7 @@ class SandboxedBuilds:
             await self._network.detach(task.id)
             shutil.rmtree(self._paths.task_run(task.id), ignore_errors=True)
 
-    async def _supervise(self, work: Awaitable[None], directory: Path) -> None:
+    async def _supervise(self, work: Awaitable[_T], directory: Path) -> _T:
         """Run a build until it ends, or runs out of time or disk space. Raises Invalid."""
         watching = until_exceeded(self._limits, directory, self._clock)
         async with run_concurrently(work, watching) as (build, exceeded):
@@ -116,13 +131,15 @@ class SandboxedBuilds:
         if build.cancelled():
             await asyncio.to_thread(remove_tree, directory)
             raise Invalid(f"the build was stopped and its cache deleted, because {exceeded.result()}")
-        build.result()
+        return build.result()
 
-    async def _run(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> None:
-        """Receive the context and run the build. No process of the sandbox is left afterwards. Raises Invalid."""
+    async def _run(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> dict[str, str]:
+        """Receive the context and run the build. Returns the node's images that it used as bases. No process of the
+        sandbox is left afterwards. Raises Invalid."""
         if request.context == "-":
             await exchange.save(directory / "work" / CONTEXT)
             os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)
+        copied = await self._copy_bases(request, directory) if request.local_bases else {}
         job = json.dumps({"request": request.arguments(), "access": asdict(self._images.access)})
         async with (
             self._own_network(connected=request.network != "none") as build_id,
@@ -136,10 +153,10 @@ class SandboxedBuilds:
                 *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),
             )
             if not (error := await _execute(command, job, exchange.say)):
-                return
+                return copied
             if self._cgroups.ran_out_of_memory(build_id):
                 error += (
-                    f"\nThe build ran out of memory: without the admin role, it may use half of the node's "
+                    f"\nThe build ran out of memory: in a sandbox, it may use half of the node's "
                     f"({human.binary_size(self._limits.memory)})"
                 )
             raise Invalid(error)

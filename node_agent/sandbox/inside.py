@@ -22,7 +22,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.dockerfiles import PACKED
 
-CONTEXT, RESULT = "context.tar", "image.tar"
+CONTEXT, BASES, RESULT = "context.tar", "bases.tar", "image.tar"
 
 
 def _print_progress(line: str) -> None:
@@ -45,6 +45,8 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
 
 async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:
     images = Images(Paths(state=STORE, run=Path("/run/pyswarm")), access=access)
+    if (WORK / BASES).exists():
+        await images.load(WORK / BASES)
     # Inside the sandbox, "host" is the sandbox's own network namespace, which is already the requested
     # network.
     request = replace(request, network="host")

@@ -5,6 +5,7 @@ them.
 two equal. `pyswarm.transport.rpc` builds servers and clients from `METHODS`, so no method can exist without an entry in
 the table of roles."""
 
+from pyswarm.api.builds import *
 from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.domains import *

@@ -12,7 +12,7 @@ from pyswarm.transport.message import Message, dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitInputs(Message):
-    """What the deploys need that is not in the repository. It is stored encrypted."""
+    """The variables and registry logins for deploys from git, which are not in the repository. Stored encrypted."""
 
     variables: StrMap = field(default_factory=dict[str, str])
     """For interpolation; they override the repository's `.env`."""
@@ -22,7 +22,7 @@ class GitInputs(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConnectGitRequest(Message):
-    """Replaces the stack's connection, and deploys the ref's commit."""
+    """Connects a stack to a git repository, replacing any earlier connection, and deploys its latest commit."""
 
     stack: str
     settings: GitSettings = field(default_factory=GitSettings)
@@ -78,6 +78,6 @@ class GitJob(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJobResult(Message):
     outcome: Literal["deployed", "broken", "interrupted"] = "interrupted"
-    """An `interrupted` job has failed through no fault of the commit."""
+    """`broken`: the commit is at fault and is not retried. `interrupted`: the cluster was, and the job is retried."""
     error: str = ""
     warnings: tuple[str, ...] = ()

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Literal
 
+from pyswarm.api.builds import BuildsResponse
 from pyswarm.api.control import (
     CreateRequest,
     DeployRequest,
@@ -136,6 +137,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
     Method("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, roles=_CONTROL),
+    Method("Control", "Builds", Empty, BuildsResponse, roles=_CONTROL),
     Method("Control", "GitSources", Empty, GitSourcesResponse, roles=_CONTROL),
     Method("Control", "ConnectGit", ConnectGitRequest, Empty, roles=_CONTROL),
     Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),

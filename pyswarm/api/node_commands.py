@@ -317,16 +317,29 @@ class BuildImage(NodeRequest[Identified]):
     """The name of a cached copy of the build context on the node. With the context "-", the client then updates that
     copy through the protocol in `pyswarm.images.context_listing`, instead of sending an archive. Nodes before 0.3.0
     refuse this argument."""
+    stack: str = ""
+    """For a deploy from git: the stack whose commit is built. The leader sends such a build to a sandbox."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BuildSubject(NodeRequest[Identified]):
+    """The arguments of a build that the leader reads. It leaves checking the other arguments to the node."""
+
+    verb = BuildImage.verb
+    tags: tuple[str, ...] = ()
+    stack: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildInSandbox(BuildImage):
-    """Build an image in a sandbox that has no access to the node. The leader converts the builds of users who are not
-    administrators into this command."""
+    """Build an image in a sandbox that has no access to the node. The leader converts the builds of git repositories,
+    and of users who are not administrators, into this command."""
 
     verb = "image.build_in_sandbox"
     owner: str
-    """The id of the user, whose build cache is used."""
+    """Names the sandbox, and so the build cache: the id of the user, or one that is made from a repository's stack."""
+    local_bases: bool = False
+    """Whether the build may use the node's images as base images."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -42,7 +42,7 @@ class StackSources(Message):
     """The names of the files that were given with `--env-file`."""
     profiles: tuple[str, ...] = ()
     variables: StrMap = field(default_factory=dict[str, str])
-    """The variables of the deploying process that the files use."""
+    """The shell variables that the Compose files use, with their values at the time of the deploy."""
     files: tuple[SourceFile, ...] = ()
     secret_variables: StrMap = field(default_factory=dict[str, str])
     """The variables that are only the value of a secret, each with that secret as in `SourceFile.source`. Clients get
@@ -51,7 +51,7 @@ class StackSources(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Release(Message):
-    """What a deploy's revision records besides the specs, and what the managers do if it fails."""
+    """A deploy's metadata for the stack's history, and its options for failure handling."""
 
     trigger: RevisionTrigger = "deploy"
     commit: str = ""
@@ -69,7 +69,7 @@ class Release(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionContent(Message):
-    """Everything that a stack consists of in one revision. Each kind is sorted by name."""
+    """A stack's services, networks, volumes, secrets and configs in one revision, each sorted by name."""
 
     services: tuple[ServiceSpec, ...] = ()
     """With pinned images, networks by name, and secrets and configs by id."""

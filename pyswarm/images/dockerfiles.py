@@ -13,6 +13,8 @@ from pyswarm.images.instructions import Instruction, instructions
 
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
 _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwrite": "rw", "readonly": "ro"}
+STEP_LINE = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
+"""The line of a build's output that begins a step. The groups are its position, such as `2/5`, and its instruction."""
 PACKED = ".pyswarm-contexts"
 """The directory of a context archive that holds the additional contexts. Requests name them by their archive paths."""
 

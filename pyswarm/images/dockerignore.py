@@ -10,7 +10,7 @@ from pathlib import Path
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import ignored
 
-_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
+DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 
 
 def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
@@ -21,7 +21,7 @@ def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
 
 def dockerfile_text(context: Path, dockerfile: str) -> str:
     """Return the text of a context's Dockerfile. Raises Invalid if there is none, or if it is not text."""
-    for name in (dockerfile,) if dockerfile else _DOCKERFILES:
+    for name in (dockerfile,) if dockerfile else DOCKERFILES:
         file = context / name
         if file.is_file():
             text = file.read_text(errors="surrogateescape")

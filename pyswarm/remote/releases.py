@@ -1,4 +1,4 @@
-"""Waits for the managers to settle a stack's revision, and explains one that failed."""
+"""Waits until a stack's revision has succeeded or failed, and formats the error of a failed one."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 POLL = 0.2
-"""Seconds between two questions about a revision."""
+"""Seconds between two polls of a revision's state."""
 RECONNECTS = 150
-"""The most consecutive questions that may go unanswered, as they do while the managers elect a leader."""
+"""The number of consecutive polls that may fail, as they do while the managers elect a leader."""
 
 
 async def until(
@@ -46,7 +46,7 @@ async def outcome(client: Client, stack: str, number: int) -> StackRevision:
 
 
 def explained(revision: StackRevision) -> str:
-    """Say why a revision did not succeed, with the log lines that it kept."""
+    """Return the error message for a revision that did not succeed, with its last log lines."""
     name = f"revision {revision.number} of stack {revision.stack}"
     if revision.state == "superseded":
         return f"{name} was superseded by another change before it had converged"

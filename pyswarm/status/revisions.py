@@ -1,13 +1,16 @@
-"""Questions about a stack's history, which is given as its revisions, oldest first. Pure."""
+"""Interprets a stack's deploy history: a list of its revisions, oldest first. Pure."""
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Mapping, Sequence
 
 from pyswarm.docker.labels import PROJECT_LABEL
-from pyswarm.objects import StackRevision
+from pyswarm.objects import GitSource, StackRevision
 from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 
 def recorded_stack(spec: ServiceSpec) -> str:
@@ -43,6 +46,30 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     return next((each for each in worked if each.number < before), None)
 
 
+def with_broken_commits(
+    stack: str, history: Sequence[StackRevision], sources: Sequence[GitSource]
+) -> list[StackRevision]:
+    """Return the history for display. Each git commit that failed before it could become a revision is inserted, by its
+    time, as a failed revision with the number 0."""
+    broken = (
+        StackRevision(
+            id=each.commit,
+            stack=stack,
+            author=source.author,
+            trigger="git",
+            commit=each.commit,
+            message=each.subject,
+            state="failed",
+            reason=reason(Code.ERROR, detail=each.error),
+            started_at=each.at,
+        )
+        for source in sources
+        if source.id == stack
+        for each in source.broken
+    )
+    return list(heapq.merge(history, broken, key=lambda each: each.started_at))
+
+
 _TRIGGERS: Mapping[str, str] = {
     "deploy": "Deploy",
     "web": "Deploy from the web UI",
@@ -53,7 +80,7 @@ _TRIGGERS: Mapping[str, str] = {
 
 
 def description(revision: StackRevision) -> str:
-    """Return one line that says what the revision is, for lists."""
+    """Return the revision's one-line description, as `stack history` shows it."""
     if revision.restores:
         return f"Rollback to {revision.restores}"
     if revision.trigger == "service":

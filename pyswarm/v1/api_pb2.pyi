@@ -569,6 +569,30 @@ class GitJobResult(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class RunningBuild(_message.Message):
+    __slots__ = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    LAST_LINE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    image: str
+    stack: str
+    node_id: str
+    started_at: float
+    step: str
+    last_line: str
+    def __init__(self, id: _Optional[str] = ..., image: _Optional[str] = ..., stack: _Optional[str] = ..., node_id: _Optional[str] = ..., started_at: _Optional[float] = ..., step: _Optional[str] = ..., last_line: _Optional[str] = ...) -> None: ...
+
+class BuildsResponse(_message.Message):
+    __slots__ = ("builds",)
+    BUILDS_FIELD_NUMBER: _ClassVar[int]
+    builds: _containers.RepeatedCompositeFieldContainer[RunningBuild]
+    def __init__(self, builds: _Optional[_Iterable[_Union[RunningBuild, _Mapping]]] = ...) -> None: ...
+
 class AddChannelRequest(_message.Message):
     __slots__ = ("name", "url", "topics", "stacks")
     NAME_FIELD_NUMBER: _ClassVar[int]

@@ -1615,8 +1615,20 @@ class GitSettings(_message.Message):
     privileged: bool
     def __init__(self, url: _Optional[str] = ..., ref: _Optional[str] = ..., path: _Optional[str] = ..., files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., secret: _Optional[str] = ..., follow: _Optional[bool] = ..., poll: _Optional[float] = ..., prune: _Optional[bool] = ..., privileged: _Optional[bool] = ...) -> None: ...
 
+class BrokenCommit(_message.Message):
+    __slots__ = ("commit", "subject", "error", "at")
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    commit: str
+    subject: str
+    error: str
+    at: float
+    def __init__(self, commit: _Optional[str] = ..., subject: _Optional[str] = ..., error: _Optional[str] = ..., at: _Optional[float] = ...) -> None: ...
+
 class GitSource(_message.Message):
-    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble")
+    __slots__ = ("id", "meta", "settings", "author", "author_id", "inputs", "webhook_key", "host_keys", "paused", "requested", "attempt", "preparing", "commit", "revision", "failure", "warnings", "trouble", "broken")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -1634,6 +1646,7 @@ class GitSource(_message.Message):
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
+    BROKEN_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     settings: GitSettings
@@ -1651,7 +1664,8 @@ class GitSource(_message.Message):
     failure: str
     warnings: _containers.RepeatedScalarFieldContainer[str]
     trouble: str
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ...) -> None: ...
+    broken: _containers.RepeatedCompositeFieldContainer[BrokenCommit]
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., settings: _Optional[_Union[GitSettings, _Mapping]] = ..., author: _Optional[str] = ..., author_id: _Optional[str] = ..., inputs: _Optional[bytes] = ..., webhook_key: _Optional[bytes] = ..., host_keys: _Optional[str] = ..., paused: _Optional[bool] = ..., requested: _Optional[bool] = ..., attempt: _Optional[str] = ..., preparing: _Optional[str] = ..., commit: _Optional[str] = ..., revision: _Optional[int] = ..., failure: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ..., trouble: _Optional[str] = ..., broken: _Optional[_Iterable[_Union[BrokenCommit, _Mapping]]] = ...) -> None: ...
 
 class ImageWatch(_message.Message):
     __slots__ = ("id", "meta", "rejected", "trouble")

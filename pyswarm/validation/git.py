@@ -10,7 +10,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import GitSettings
 
 PROTOCOLS = ("https", "http", "ssh", "git")
-"""git's other transports read the manager's files or run commands."""
+"""The allowed git transports. The others, such as `file` and `ext`, read the manager's files or run commands."""
 MIN_POLL = 1.0
 MAX_TEXT = 2048
 COMMIT = re.compile(r"[0-9a-f]{40}")

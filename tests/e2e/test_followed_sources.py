@@ -1,12 +1,14 @@
-"""A tag in a real registry, and the repository of a stack's operator, on one node. `make test-gitops` runs these."""
+"""Following a tag in a real registry, and sandboxed builds from git, on one node. `make test-gitops` runs these."""
 
 from __future__ import annotations
 
 import json
 import os
+from pathlib import Path
 
 import pytest
 
+from node_agent.sandbox.jail import FIRST_ID
 from tests import git_server
 from tests.e2e.cluster import Cluster, busybox_context, until
 from tests.e2e.test_context import context_of, far
@@ -63,3 +65,29 @@ def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster
     assert shared.cli("stack", "history", "--format", "{{.Author}}", "boxed").split() == ["ci"]
     shared.cli("stack", "rm", "boxed")
     shared.cli("user", "rm", "ci")
+
+
+def test_an_administrators_repository_is_sandboxed_unless_it_is_privileged(shared: Cluster, tmp_path) -> None:
+    """Its base image exists only on the node, and is built again between two deploys."""
+    base = busybox_context(tmp_path)
+    original = (base / "Dockerfile").read_text()
+
+    def deployed(version: str, *options: str) -> list[str]:
+        (base / "Dockerfile").write_text(f"{original}RUN echo {version} > /version\n")
+        shared.build("house-base", base)
+        done = shared.run_cli("stack", "deploy", "--git", repository.url, *options, "own")
+        assert done.returncode == 0, done.stderr
+        return shared.cli("exec", "own_web.1", "cat", "/version", "/uid_map").split()[:3]
+
+    with git_server.serving(tmp_path / "own") as repository:
+        files = {
+            "Dockerfile": "FROM house-base\nRUN cat /proc/self/uid_map > /uid_map\n",
+            "compose.yml": "services: {web: {build: ., init: true, deploy: {update_config: {monitor: 1s}}}}",
+        }
+        repository.push("First", files)
+        assert deployed("one") == ["one", "0", str(FIRST_ID)]
+        assert deployed("one") == ["one", "0", str(FIRST_ID)]
+        assert shared.cli("stack", "history", "-q", "own").split() == ["1"], "the cache gave the same image"
+        assert deployed("two") == ["two", "0", str(FIRST_ID)]
+        assert deployed("two", "--privileged") == ["two", *Path("/proc/self/uid_map").read_text().split()[:2]]
+    shared.cli("stack", "rm", "own")

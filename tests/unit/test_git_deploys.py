@@ -124,6 +124,11 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
         ("rollback", first, "", "succeeded"),
         ("git", good, "Fix", "succeeded"),
     ]
+    listed = swarm(
+        "stack", "history", "--format", "{{.Revision}} {{.State}} {{.Description}}: {{.Error}}", "shop"
+    )
+    assert listed.stdout.splitlines()[3].startswith("- failed Typo: compose.yml:")
+    assert swarm("stack", "history", "-q", "shop").stdout.split() == ["4", "3", "2", "1"]
 
 
 def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swarm, repository):
@@ -249,6 +254,14 @@ def test_prune_keeps_the_secret_with_the_repositorys_credentials(swarm, reposito
     assert swarm.objects(lambda view: view.by_name(Secret, "shop_token")) is not None
 
 
+def test_a_build_names_its_stack_and_submodules_are_pointed_out(swarm, repository):
+    swarm.played.answers["image.build"] = Invalid("no such file: lib/setup.py")
+    files = {"compose.yml": "services: {web: {build: .}}", "Dockerfile": "FROM scratch\n"}
+    repository.push("Build", {**files, ".gitmodules": '[submodule "lib"]\n'})
+    assert "submodules, which are not fetched" in connect(swarm, repository, code=1).stderr
+    assert [each["stack"] for verb, each in swarm.played.asked if verb == "image.build"] == ["shop"]
+
+
 def test_a_commit_past_the_size_limit_is_refused(swarm, repository, monkeypatch):
     monkeypatch.setattr(remote, "MAX_FILES", 2)
     repository.push("Large", {**compose(1), "a": "", "b": ""})
@@ -306,6 +319,11 @@ def test_bad_settings_are_refused(settings):
         ({"env_file": "../outside/file"}, "", "outside the repository"),
         ({"env_file": "link"}, "link", "outside the repository"),
         ({"extends": {"file": "link", "service": "x"}}, "link", "outside the repository"),
+        ({"label_file": "link"}, "link", "outside the repository"),
+        ({"secrets": ["linked"]}, "link", "outside the repository"),
+        ({"configs": ["linked"]}, "link", "outside the repository"),
+        ({"build": {"secrets": ["linked"]}}, "link", "outside the repository"),
+        ({"volumes": ["./link:/www"]}, "link", "no checkout"),
         ({"build": "../outside"}, "", "outside the repository"),
         ({"build": "."}, "Dockerfile", "outside the repository"),
         ({"build": "."}, ".dockerignore", "outside the repository"),
@@ -325,10 +343,32 @@ def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
     (outside / "file").write_text("KEY=private\n")
     if link:
         os.symlink(outside / "file", root / link)  # noqa: PTH211
-    (root / "compose.yml").write_text(json.dumps({"services": {"web": {"image": "app", **web}}}))
+    top = {kind: {"linked": {"file": "link"}} for kind in ("secrets", "configs") if f"'{kind}'" in str(web)}
+    (root / "compose.yml").write_text(json.dumps({"services": {"web": {"image": "app", **web}}, **top}))
     with pytest.raises((Invalid, ComposeErrors), match=problem):
         loaded = load_project([root / "compose.yml"], environ={}, disk=Checkout(root))
         Checkout(root).check(deployment.specs_of(loaded, "shop"), privileged=False)
+
+
+@pytest.mark.parametrize(
+    "include",
+    [
+        "../outside/compose.yml",
+        "link/compose.yml",
+        {"path": "own.yml", "env_file": "link/compose.yml"},
+        {"path": "own.yml", "project_directory": "link"},
+    ],
+)
+def test_an_include_is_confined_to_its_checkout(tmp_path, include):
+    root, outside = tmp_path / "files", tmp_path / "outside"
+    root.mkdir()
+    outside.mkdir()
+    (outside / "compose.yml").write_text("services: {}\n")
+    (root / "link").symlink_to(outside)
+    (root / "own.yml").write_text("services: {web: {image: app, env_file: compose.yml}}")
+    (root / "compose.yml").write_text(json.dumps({"include": [include]}))
+    with pytest.raises(ComposeErrors, match="outside the repository"):
+        deployment.specs_of(load_project([root / "compose.yml"], environ={}, disk=Checkout(root)), "shop")
 
 
 def test_removing_the_last_service_pauses_following(swarm, repository):

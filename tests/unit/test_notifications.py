@@ -96,6 +96,19 @@ def test_each_deploy_gets_one_message_with_its_cause(swarm, project):
     assert "(3)" in bad.body and "rolled back to revision 2" in bad.body
 
 
+def test_an_automatic_rollback_gets_no_message_after_the_failed_revision_has_left_the_history(swarm, project):
+    swarm("swarm", "update", "--stack-history-limit", "2")
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    add(swarm)
+    write(project, {"web": service(2, environment=["CRASH=1"])})
+    swarm("stack", "deploy", "--atomic", "shop", code=1)
+    assert told(swarm) == ["shop: revision 2 failed"]
+    write(project, {"web": service(3)})
+    swarm("stack", "deploy", "--atomic", "shop")
+    assert told(swarm) == ["shop: revision 2 failed", "shop: revision 4 is live"]
+
+
 def test_a_lost_node_is_reported_and_resolved_once_across_leaders(swarm):
     add(swarm)
     assert told(swarm) == []
@@ -199,7 +212,7 @@ def test_mail_and_the_test_message(swarm):
         swarm("notification", "add", "ops", server.url)
         swarm("notification", "test", "ops")
     assert [each["Subject"] for each in server.messages] == ["Test from pyswarm"]
-    assert "did not take the message" in swarm("notification", "test", "ops", code=1).stderr
+    assert "cannot deliver to" in swarm("notification", "test", "ops", code=1).stderr
     swarm("notification", "rm", "ops")
     assert "No such notification channel" in swarm("notification", "rm", "ops", code=1).stderr
 

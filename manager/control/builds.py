@@ -1,0 +1,71 @@
+"""Tracks the running image builds, so that the web UI and other clients can show their progress.
+
+The leader relays every build's output from its node to its client, and remembers the current step in memory. A build
+ends when its leader does, so nothing is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+
+from manager.control.auth.rbac import access_of
+from manager.controller import Controller
+from pyswarm.api import BuildsResponse, Empty, NodeCommand, NodeReply, RunningBuild
+from pyswarm.api.node_commands import BuildImage, BuildInSandbox, BuildSubject, read
+from pyswarm.clock import Clock, RandomIds
+from pyswarm.images.dockerfiles import STEP_LINE
+from pyswarm.transport.rpc import Peer
+
+MAX_LINE = 300
+"""The maximum number of characters that are kept of a line of output."""
+
+
+@dataclass(frozen=True, slots=True)
+class BuildTracker:
+    controller: Controller
+    clock: Clock
+    _running: dict[str, tuple[RunningBuild, Peer]] = field(
+        default_factory=dict[str, tuple[RunningBuild, Peer]]
+    )
+    """By id: each build and the caller who started it."""
+
+    async def builds(self, request: Empty, peer: Peer) -> BuildsResponse:
+        """Return the builds that the caller has started or may view. A build without a stack needs a role for the whole
+        cluster."""
+        access = await self.controller.read(lambda view: access_of(view, peer, self.clock.now()))
+        return BuildsResponse(
+            builds=tuple(
+                build
+                for build, caller in self._running.values()
+                if access.may("viewer", build.stack) or caller.node_id == access.user_id
+            )
+        )
+
+    @contextmanager
+    def tracking(self, command: NodeCommand, caller: Peer) -> Generator[Callable[[NodeReply], None]]:
+        """Yield the function to call with each reply to a node command. Commands other than builds are ignored."""
+        if command.verb not in (BuildImage.verb, BuildInSandbox.verb):
+            yield lambda _: None
+            return
+        subject, id = read(BuildSubject, command.args), RandomIds().new_id()
+        image = next(map(str, subject.tags), "")
+        started = RunningBuild(
+            id=id, image=image, stack=subject.stack, node_id=command.node, started_at=self.clock.now()
+        )
+
+        def note(reply: NodeReply) -> None:
+            if reply.kind == "progress":
+                self._running[id] = _with_line(self._running[id][0], reply.text[:MAX_LINE].strip()), caller
+
+        self._running[id] = started, caller
+        try:
+            yield note
+        finally:
+            del self._running[id]
+
+
+def _with_line(build: RunningBuild, line: str) -> RunningBuild:
+    if STEP_LINE.match(line):
+        return replace(build, step=line, last_line="")
+    return replace(build, last_line=line or build.last_line)

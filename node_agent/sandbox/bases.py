@@ -1,0 +1,60 @@
+"""Copies the base images that exist only on the node into a sandbox, which could not pull them from any registry."""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import tarfile
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.images.buildah import Images
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.images.dockerfiles import bases
+from pyswarm.images.dockerignore import DOCKERFILES
+from pyswarm.images.references import parse
+
+_LARGEST_DOCKERFILE = 1024 * 1024
+
+
+def named_by(request: BuildImage, context: Path) -> list[str]:
+    """Return the names of the images and stages that a build reads. `context` is its archive. Blocking."""
+    named = [place.removeprefix("docker-image://") for place in request.additional_contexts.values()]
+    with suppress(Invalid, OSError, tarfile.TarError, RecursionError):  # the build itself reports these
+        named += bases(request.dockerfile_inline or _dockerfile(context, request.dockerfile), request.args)
+    return named
+
+
+def _dockerfile(context: Path, name: str) -> str:
+    with tarfile.open(context) as archive:
+        for each in (name,) if name else DOCKERFILES:
+            with suppress(KeyError):
+                if file := archive.extractfile(posixpath.normpath(each)):
+                    return file.read(_LARGEST_DOCKERFILE).decode(errors="replace")
+    return ""
+
+
+def local(images: Images, names: Iterable[str]) -> dict[str, str]:
+    """Return the ids, by full name, of those images that the node has. Images pulled from Docker Hub are left out: the
+    sandbox pulls them itself, and would otherwise treat them as built here and ignore `pull: true`."""
+    found: dict[str, str] = {}
+    for name in names:
+        with suppress(Invalid, Conflict):
+            full = parse(name).made_name
+            if (image := images.find(name)) is not None and full in image.names:
+                found[full] = image.id
+    return found
+
+
+def copied(record: Path) -> Mapping[str, str]:
+    """Return the images that a sandbox already has, as `local` does."""
+    try:
+        return json.loads(record.read_text())
+    except (OSError, ValueError):
+        return {}
+
+
+def note_copied(record: Path, images: Mapping[str, str]) -> None:
+    record.write_text(json.dumps({**copied(record), **images}))

@@ -1,0 +1,18 @@
+"""The state of a stack's git repository, as the command line and the web UI show it. Pure."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pyswarm.objects import GitSource
+
+State = Literal["preparing", "following", "retrying", "paused", "not following"]
+
+
+def state_of(source: GitSource) -> State:
+    """Return `preparing` while a commit is fetched and built, and `retrying` while the repository cannot be read."""
+    if source.preparing or (source.requested and not source.trouble):
+        return "preparing"
+    if not source.settings.follow:
+        return "not following"
+    return "paused" if source.paused else "retrying" if source.trouble else "following"
