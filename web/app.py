@@ -20,8 +20,10 @@ from web import (
     images,
     logs,
     nodes,
+    notifications,
     objects,
     releases,
+    repositories,
     secrets_configs,
     services,
     shell,
@@ -40,7 +42,7 @@ log = logging.getLogger(__name__)
 
 MAX_JSON = 16 * 1024 * 1024
 """The maximum size of a request body, in bytes."""
-MAX_ENTRY = 16 * 1024
+MAX_SIGN_IN = 16 * 1024
 """The maximum size of a sign-in request, in bytes."""
 GRACE = 1.0
 """Seconds that running requests get to finish when the server stops."""
@@ -51,6 +53,8 @@ ROUTES: tuple[Route, ...] = (
     *usage.ROUTES,
     *stacks.ROUTES,
     *releases.ROUTES,
+    *repositories.ROUTES,
+    *notifications.ROUTES,
     *services.ROUTES,
     *nodes.ROUTES,
     *domains.ROUTES,
@@ -88,13 +92,13 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here
             return refusal(500, f"{type(error).__name__}: {error}")
 
     app = web.Application(middlewares=[guarded], client_max_size=MAX_JSON)
-    app.on_response_prepare.append(_introduce)
+    app.on_response_prepare.append(_add_headers)
     app.cleanup_ctx.append(state.watching(auth, clock))
     _add_sessions(app, auth, clock)
     for route in ROUTES:
         app.router.add_route(route.method, route.path, _handler(route, auth, clock))
     app.router.add_get("/static/{name}", _static)
-    app.router.add_get("/api/{rest:.*}", _nothing)
+    app.router.add_get("/api/{rest:.*}", _unknown_api_path)
     app.router.add_get("/{path:.*}", _page)
     return app
 
@@ -111,15 +115,15 @@ def cookie(request: web.Request) -> str:
 def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
     async def handle(request: web.Request) -> web.StreamResponse:
         session = request.cookies.get(cookie(request), "")
-        person = await auth.person(session)
-        if person is None:
+        user = await auth.user(session)
+        if user is None:
             return refusal(401, "you are not signed in", auth=auth.kind)
         try:
-            if not person.may(route.needs):
-                raise PermissionDenied(f"you need the {route.needs} role; your role is {person.role}")
-            return await route.handler(Call(request, person, auth, clock))
+            if not user.may(route.needs):
+                raise PermissionDenied(f"you need the {route.needs} role; your role is {user.role}")
+            return await route.handler(Call(request, user, auth, clock))
         except PermissionDenied:
-            if await auth.person(session, refresh=True) is None:
+            if await auth.user(session, refresh=True) is None:
                 return refusal(401, "your session has ended", auth=auth.kind)
             raise
 
@@ -129,27 +133,27 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
 def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> None:
     """Add the routes to sign in, read and renew the session, and sign out."""
 
-    async def enter(request: web.Request) -> web.StreamResponse:
-        if not 0 < (request.content_length or 0) <= MAX_ENTRY:
-            raise PermissionDenied(f"a sign-in request must have between 1 and {MAX_ENTRY} bytes")
+    async def sign_in(request: web.Request) -> web.StreamResponse:
+        if not 0 < (request.content_length or 0) <= MAX_SIGN_IN:
+            raise PermissionDenied(f"a sign-in request must have between 1 and {MAX_SIGN_IN} bytes")
         given = read_object(await request.read())
         if not all(isinstance(value, str) for value in given.values()):
             raise PermissionDenied("the name and password must be strings")
-        session = await auth.enter(cast("Mapping[str, str]", given), request.remote or "")
+        session = await auth.sign_in(cast("Mapping[str, str]", given), request.remote or "")
         response = answer({})
         response.set_cookie(
             cookie(request), session, httponly=True, samesite="Strict", secure=request.secure, path="/"
         )
         return response
 
-    async def leave(request: web.Request) -> web.StreamResponse:
-        await auth.leave(request.cookies.get(cookie(request), ""))
+    async def sign_out(request: web.Request) -> web.StreamResponse:
+        await auth.sign_out(request.cookies.get(cookie(request), ""))
         response = answer({})
         response.del_cookie(cookie(request), path="/", secure=request.secure)
         return response
 
-    app.router.add_post("/api/session", enter)
-    app.router.add_delete("/api/session", leave)
+    app.router.add_post("/api/session", sign_in)
+    app.router.add_delete("/api/session", sign_out)
     app.router.add_put("/api/session", _handler(Route("PUT", "/api/session", _renew), auth, clock))
     app.router.add_get("/api/session", _handler(Route("GET", "/api/session", _session), auth, clock))
 
@@ -161,12 +165,12 @@ async def _renew(call: Call) -> web.StreamResponse:
 
 
 async def _session(call: Call) -> web.StreamResponse:
-    person = call.person
-    call.request.app[state.KEY].of(person).begin()
+    user = call.user
+    call.request.app[state.KEY].of(user).begin()
     info = await call.client.info()
     return answer(
         {
-            "person": {"name": person.name, "role": person.role, "stacks": list(person.stacks)},
+            "person": {"name": user.name, "role": user.role, "stacks": list(user.stacks)},
             "cluster": {
                 "id": info.cluster.id if info.cluster else "",
                 "name": info.cluster.spec.name if info.cluster else "",
@@ -187,11 +191,11 @@ async def _page(request: web.Request) -> web.StreamResponse:
     return assets.served(request, "index.html")
 
 
-async def _nothing(request: web.Request) -> web.StreamResponse:
+async def _unknown_api_path(request: web.Request) -> web.StreamResponse:
     return refusal(404, f"no such API path: {request.path}")
 
 
-async def _introduce(request: web.Request, response: web.StreamResponse) -> None:
+async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:
     del request
     for name, value in csrf.HEADERS.items():
         response.headers.setdefault(name, value)
@@ -199,7 +203,7 @@ async def _introduce(request: web.Request, response: web.StreamResponse) -> None
     response.headers["Server"] = "pyswarm"
 
 
-def _heard(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+def _log_unhandled(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """Log unhandled errors, except those from sending to a browser that has disconnected."""
     if not isinstance(context.get("exception"), ConnectionError):
         loop.default_exception_handler(context)
@@ -207,7 +211,7 @@ def _heard(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
 
 async def serving(app: web.Application) -> web.AppRunner:
     """Set up the application's runner. This replaces the event loop's exception handler."""
-    asyncio.get_running_loop().set_exception_handler(_heard)
+    asyncio.get_running_loop().set_exception_handler(_log_unhandled)
     runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=GRACE)
     await runner.setup()
     return runner

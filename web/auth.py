@@ -40,28 +40,28 @@ class Authenticator(Protocol):
         """The kind of credential that the sign-in asks for."""
         ...
 
-    async def enter(self, given: Mapping[str, str], source: str) -> str:
+    async def sign_in(self, given: Mapping[str, str], source: str) -> str:
         """Exchange a token, or a name and password, for a session (the cookie's value). `source` is the client's
         address. Raises PermissionDenied."""
         ...
 
-    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
+    async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
         """Return the session's user, or None if it is invalid. Cached for a few seconds, unless `refresh` is set."""
         ...
 
-    def client(self, person: SignedInUser) -> Client:
+    def client(self, user: SignedInUser) -> Client:
         """Return a client that acts as this user, so that the manager enforces their permissions."""
         ...
 
-    async def leave(self, session: str) -> None:
+    async def sign_out(self, session: str) -> None:
         """End the session."""
         ...
 
-    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
+    async def refresh(self, user: SignedInUser) -> SignedInUser | None:
         """Return the user with their current permissions, or None if they are no longer signed in."""
         ...
 
-    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
+    def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
         """Return a key that is equal for users who may see the same objects, and a client that sees exactly those."""
         ...
 
@@ -83,7 +83,7 @@ class TokenAuth:
         self._tokens = {secrets.token_urlsafe(24)}
         return next(iter(self._tokens))
 
-    async def enter(self, given: Mapping[str, str], source: str = "") -> str:
+    async def sign_in(self, given: Mapping[str, str], source: str = "") -> str:
         """See Authenticator."""
         del source
         token = given.get("token", "")
@@ -97,19 +97,19 @@ class TokenAuth:
         self._sessions.add(session)
         return session
 
-    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
+    async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
         del refresh
         return self.owner if session in self._sessions else None
 
-    def client(self, person: SignedInUser) -> Client:
-        del person
+    def client(self, user: SignedInUser) -> Client:
+        del user
         return self._client
 
-    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
-        return person
+    async def refresh(self, user: SignedInUser) -> SignedInUser | None:
+        return user
 
-    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
-        return person, self._client
+    def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
+        return user, self._client
 
-    async def leave(self, session: str) -> None:
+    async def sign_out(self, session: str) -> None:
         self._sessions.discard(session)

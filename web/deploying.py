@@ -60,7 +60,7 @@ class Submission:
 
 
 def read(body: Mapping[str, Any]) -> Submission:
-    """Raises Invalid."""
+    """Parse the JSON body of an upload. Raises Invalid."""
     files = body.get("files")
     if not isinstance(files, dict) or not files:
         raise Invalid("no file was uploaded")
@@ -94,7 +94,9 @@ def _origin(given: Any) -> StackSources:
             variables={key: str(value) for key, value in given["variables"].items()},
         )
     except (TypeError, KeyError, AttributeError):
-        raise Invalid("`origin` is not what the stack's files came with: open them again") from None
+        raise Invalid(
+            "the editor's information about the deployed files (`origin`) is invalid: open the stack's files again"
+        ) from None
     if not origin.compose_files:
         raise Invalid("`origin` names no Compose file")
     return origin
@@ -291,7 +293,7 @@ async def plan(call: Call) -> web.StreamResponse:
             **found.serialized,
             **json.loads(render_json(meant.plan)),
             "edges": meant.plan.edges,
-            "said": meant.warnings,
+            "notes": meant.warnings,
             "refused": meant.refused,
         }
     )

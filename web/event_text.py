@@ -34,7 +34,7 @@ from pyswarm.status.volume_state import failing, on_its_way
 from pyswarm.transport.message import own_fields
 
 Tone = Literal["good", "busy", "bad", "idle"]
-Said = tuple[str, Tone]
+Description = tuple[str, Tone]
 _STEPS = {
     TaskState.NEW: "was created",
     TaskState.ASSIGNED: "was assigned to a node",
@@ -47,7 +47,7 @@ _STEPS = {
     TaskState.REJECTED: "was rejected",
     TaskState.ORPHANED: "was lost with its node",
 }
-_USER_ACTIONS: dict[str, Said] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
+_USER_ACTIONS: dict[str, Description] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
 _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 
@@ -68,25 +68,27 @@ class EventFormatter:
         self._known[obj.id] = obj
         if event.action == "remove":
             del self._known[obj.id]
-            said: Said | None = None if isinstance(obj, Task) else ("was removed", "idle")
+            description: Description | None = None if isinstance(obj, Task) else ("was removed", "idle")
         else:
-            said = _said(obj, before, created=event.action == "create")
-        if isinstance(obj, Task) and obj.status.state == TaskState.ASSIGNED and said is not None:
+            description = _describe(obj, before, created=event.action == "create")
+        if isinstance(obj, Task) and obj.status.state == TaskState.ASSIGNED and description is not None:
             node = self._known.get(obj.node_id)
-            said = (
-                (f"was assigned to {node.description.hostname}", "idle") if isinstance(node, Node) else said
+            description = (
+                (f"was assigned to {node.description.hostname}", "idle")
+                if isinstance(node, Node)
+                else description
             )
-        return None if said is None else _line(event, obj.id, said, _about(obj))
+        return None if description is None else _line(event, obj.id, description, _about(obj))
 
 
-def _line(event: EventMessage, id: str, said: Said, about: list[str]) -> dict[str, Any]:
+def _line(event: EventMessage, id: str, description: Description, about: list[str]) -> dict[str, Any]:
     return {
         "time": round(event.time, 3),
         "kind": event.kind,
         "id": id,
         "name": event.name,
-        "said": said[0],
-        "tone": said[1],
+        "said": description[0],
+        "tone": description[1],
         "by": event.by,
         "about": about,
     }
@@ -103,7 +105,7 @@ def _about(obj: Object) -> list[str]:
             return []
 
 
-def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
+def _describe(obj: Object, before: Object | None, *, created: bool) -> Description | None:
     match obj:
         case Task():
             return _task(obj, before if isinstance(before, Task) else None)
@@ -130,7 +132,7 @@ def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
             return None
 
 
-def _cluster(cluster: Cluster, before: Cluster | None) -> Said | None:
+def _cluster(cluster: Cluster, before: Cluster | None) -> Description | None:
     """Name the settings that changed, without their values: some are keys."""
     if before is None:
         return "settings or certificates changed", "busy"
@@ -144,12 +146,12 @@ def _cluster(cluster: Cluster, before: Cluster | None) -> Said | None:
     return "certificates, keys or join tokens changed", "busy"
 
 
-def _task(task: Task, before: Task | None) -> Said | None:
-    status, former = task.status, before.status if before is not None else None
-    if former is not None and former.state == status.state:
-        if status.health == "unhealthy" and former.health != "unhealthy":
+def _task(task: Task, before: Task | None) -> Description | None:
+    status, previous = task.status, before.status if before is not None else None
+    if previous is not None and previous.state == status.state:
+        if status.health == "unhealthy" and previous.health != "unhealthy":
             return "is unhealthy", "bad"
-        if status.err and status.err != former.err and status.state < TaskState.RUNNING:
+        if status.err and status.err != previous.err and status.state < TaskState.RUNNING:
             return f"is pending: {status.err}", "bad"
         return None
     step = _STEPS.get(status.state)
@@ -163,19 +165,19 @@ def _task(task: Task, before: Task | None) -> Said | None:
     return f"{step}: {why}" if why else step, tone
 
 
-def _service(service: Service, before: Service | None) -> Said | None:
+def _service(service: Service, before: Service | None) -> Description | None:
     status = service.update_status
-    former = before.update_status if before is not None else None
+    previous = before.update_status if before is not None else None
     begins = status is not None and status.state == "updating"
-    if status is not None and not begins and (former is None or former.state != status.state):
+    if status is not None and not begins and (previous is None or previous.state != status.state):
         return _update(status)
     if before is None:
         return "was changed", "busy"
-    said = list(_differences(service, before))
-    return (", ".join(said), "busy") if said else None
+    description = list(_differences(service, before))
+    return (", ".join(description), "busy") if description else None
 
 
-def _update(status: UpdateStatus) -> Said:
+def _update(status: UpdateStatus) -> Description:
     state = (
         status.state.replace("_", " ") if status.state.startswith("rollback") else f"update {status.state}"
     )
@@ -208,7 +210,7 @@ def _image(service: Service) -> str:
     return f"{name} ({digest[:8]})" if pinned else name
 
 
-def _volume(volume: Volume, before: Volume) -> Said | None:
+def _volume(volume: Volume, before: Volume) -> Description | None:
     for what, why in failing(volume).items() - failing(before).items():
         return f"{what} failed: {why}", "bad"
     if volume.started_from not in (0.0, before.started_from):
@@ -224,7 +226,7 @@ def _volume(volume: Volume, before: Volume) -> Said | None:
     return ("was backed up", "good") if volume.backups.at != before.backups.at else None
 
 
-def _node(node: Node, before: Node | None) -> Said | None:
+def _node(node: Node, before: Node | None) -> Description | None:
     if before is None:
         return ("joined", "good") if node.status.state != NodeState.DOWN else ("is down", "bad")
     if before.status.state != node.status.state:

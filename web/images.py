@@ -1,4 +1,4 @@
-"""List, pull, remove and prune the images of a node."""
+"""List, pull, remove and prune the images of a node, and list the running builds."""
 
 from __future__ import annotations
 
@@ -30,6 +30,11 @@ async def images(call: Call) -> web.StreamResponse:
             for each in found
         ]
     )
+
+
+async def builds(call: Call) -> web.StreamResponse:
+    shown = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
+    return answer([{name: getattr(each, name) for name in shown} for each in await call.client.builds()])
 
 
 def _references(call: Call) -> tuple[str, ...]:
@@ -71,6 +76,7 @@ async def prune(call: Call) -> web.StreamResponse:
 
 
 ROUTES = (
+    Route("GET", "/api/builds", builds),
     Route("GET", "/api/nodes/{id}/images", images),
     Route("GET", "/api/nodes/{id}/images/pull", pull, needs="operator"),
     Route("DELETE", "/api/nodes/{id}/images", remove, needs="operator"),

@@ -28,15 +28,15 @@ if TYPE_CHECKING:
 
 PAGE = 1_000
 """The approximate number of lines in a page of history."""
-MOST_READ = 50_000
+MAX_READ = 50_000
 """The maximum number of lines to read for one page when few match the search."""
-LONGEST = 8 * 1024
+MAX_LINE = 8 * 1024
 """The maximum number of characters shown per line. The download has whole lines."""
-LONGEST_IN_TAIL = 300
-TOGETHER = 0.05
+MAX_TAIL_LINE = 300
+BATCH_DELAY = 0.05
 """Seconds for which lines are batched before they are sent."""
-MOST_TOGETHER = 2_000
-AHEAD = 4
+MAX_BATCH = 2_000
+MAX_UNACKNOWLEDGED = 4
 """The maximum number of unacknowledged batches."""
 
 Row = tuple[int, int, int, str]
@@ -57,8 +57,8 @@ class Rows:
             place = self.known[message.task_id] = len(self.known)
             self.new.append((message.task_id, message.service_name, message.slot, message.node_id))
         text = message.data.removesuffix(b"\n").removesuffix(b"\r").decode(errors="replace")
-        if len(text) > LONGEST:
-            text = f"{text[:LONGEST]} … ({len(text) - LONGEST} more characters in the download)"
+        if len(text) > MAX_LINE:
+            text = f"{text[:MAX_LINE]} … ({len(text) - MAX_LINE} more characters in the download)"
         return place, message.nanos // 1000, int(message.stream == "stderr"), text
 
     def serialize(self, rows: Sequence[Row]) -> dict[str, object]:
@@ -103,7 +103,7 @@ async def past(call: Call) -> web.StreamResponse:
         warnings += [each for each in piece.warnings if each not in warnings]
         mine = map(rows.of, piece.lines)
         found[:0] = [row for row in mine if find in row[3].casefold()] if find else mine
-        if piece.before is None or len(found) >= PAGE // 4 or read >= MOST_READ:
+        if piece.before is None or len(found) >= PAGE // 4 or read >= MAX_READ:
             return answer({**rows.serialize(found), "before": piece.before, "warnings": warnings})
         tail = tail * 2 if len(piece.lines) < PAGE // 4 else tail
         before = piece.before
@@ -112,7 +112,7 @@ async def past(call: Call) -> web.StreamResponse:
 async def task_tail(call: Call) -> web.StreamResponse:
     """Return the last lines of one task, to show next to its failure."""
     found = await last_lines(call.client, (await call.named(Task)).id)
-    return answer({"lines": [line[:LONGEST_IN_TAIL] for line in found]})
+    return answer({"lines": [line[:MAX_TAIL_LINE] for line in found]})
 
 
 async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
@@ -172,11 +172,11 @@ async def follow(call: Call) -> web.StreamResponse:
     wanted = replace(await _wanted(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
     async with call.socket() as socket:
-        room = asyncio.Semaphore(AHEAD)
+        room = asyncio.Semaphore(MAX_UNACKNOWLEDGED)
         rows = Rows()
         async with (
-            run_concurrently(_taken_in(socket, room)),
-            aclosing(together(_read(call.client, wanted, rows), MOST_TOGETHER, TOGETHER)) as batches,
+            run_concurrently(_count_acknowledgements(socket, room)),
+            aclosing(together(_read(call.client, wanted, rows), MAX_BATCH, BATCH_DELAY)) as batches,
         ):
             async for batch in batches:
                 await room.acquire()
@@ -186,7 +186,7 @@ async def follow(call: Call) -> web.StreamResponse:
     return socket.response
 
 
-async def _taken_in(socket: Socket, room: asyncio.Semaphore) -> None:
+async def _count_acknowledgements(socket: Socket, room: asyncio.Semaphore) -> None:
     async for _ in socket:
         room.release()
 

@@ -32,7 +32,7 @@ log = logging.getLogger(__name__)
 
 IDLE = 300.0
 """Seconds without a client after which the process exits."""
-LOOK = 30.0
+CHECK_PERIOD = 30.0
 """Seconds between checks for a renewed certificate and for idle connections."""
 BACKLOG = 128
 HSTS = f"max-age={30 * 24 * 3600}"
@@ -101,14 +101,14 @@ async def _until_idle(runner: web.AppRunner, certificate: Certificate, silent: S
     assert server is not None, "a runner that was set up has a server"
     quiet, before = 0.0, -1
     while quiet < IDLE:
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(CHECK_PERIOD)
         try:
             certificate.renew()
         except (OSError, ssl.SSLError) as error:
             log.error("cannot load the web UI's new certificate, keeping the previous one: %s", error)
         silent.end(server)
         busy = bool(server.connections) or server.requests_count != before
-        quiet, before = 0.0 if busy else quiet + LOOK, server.requests_count
+        quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 
 
 async def serve(config: NodeConfig, control: str, listening: socket.socket) -> None:

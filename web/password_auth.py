@@ -17,9 +17,9 @@ from pyswarm.objects import Grant
 from pyswarm.transport.rpc import Peer
 from web.auth import SignedInUser, highest
 
-FRESH = 5.0
+CACHE_SECONDS = 5.0
 """Seconds for which a session's user is cached. The managers still authorize every request."""
-REMEMBERED = 1_000
+MAX_CACHED = 1_000
 """The maximum number of cached sessions."""
 
 
@@ -40,44 +40,44 @@ class PasswordAuth:
         self._clock = clock
         self._known: dict[str, tuple[float, SignedIn]] = {}
 
-    async def enter(self, given: Mapping[str, str], source: str) -> str:
+    async def sign_in(self, given: Mapping[str, str], source: str) -> str:
         answer = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
         return answer.session
 
-    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
+    async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
         if not session.isascii() or not session.isprintable() or not session:
             return None
         now = self._clock.monotonic()
-        at, known = self._known.get(session, (-FRESH, None))
-        if known is not None and now - at < FRESH and not refresh:
+        at, known = self._known.get(session, (-CACHE_SECONDS, None))
+        if known is not None and now - at < CACHE_SECONDS and not refresh:
             return known
         try:
-            user = (await self._as(session).info()).user
+            account = (await self._as(session).info()).user
         except PermissionDenied:
             self._known.pop(session, None)
             return None
-        if user is None:
+        if account is None:
             return None
-        while len(self._known) >= REMEMBERED:
+        while len(self._known) >= MAX_CACHED:
             del self._known[next(iter(self._known))]
-        role, stacks = highest(user.grants)
-        self._known[session] = now, SignedIn(user.name, role, stacks, session, user.grants)
+        role, stacks = highest(account.grants)
+        self._known[session] = now, SignedIn(account.name, role, stacks, session, account.grants)
         return self._known[session][1]
 
-    def client(self, person: SignedInUser) -> Client:
-        return self._as(person.session if isinstance(person, SignedIn) else "none")
+    def client(self, user: SignedInUser) -> Client:
+        return self._as(user.session if isinstance(user, SignedIn) else "none")
 
-    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
-        return await self.person(person.session, refresh=True) if isinstance(person, SignedIn) else None
+    async def refresh(self, user: SignedInUser) -> SignedInUser | None:
+        return await self.user(user.session, refresh=True) if isinstance(user, SignedIn) else None
 
-    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
+    def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
         """Users with a cluster-wide role see everything, so they share this process's own client."""
-        if isinstance(person, SignedIn) and any(not grant.stack for grant in person.grants):
+        if isinstance(user, SignedIn) and any(not grant.stack for grant in user.grants):
             return "everything", self._client
-        return person, self.client(person)
+        return user, self.client(user)
 
-    async def leave(self, session: str) -> None:
-        if self._known.pop(session, None) is not None or await self.person(session) is not None:
+    async def sign_out(self, session: str) -> None:
+        if self._known.pop(session, None) is not None or await self.user(session) is not None:
             self._known.pop(session, None)
             await self._as(session).sign_out()
 

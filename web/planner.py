@@ -1,6 +1,6 @@
 """Compute a deploy's plan in a short-lived process, because networkx would add 11 MiB to the server permanently.
 
-This module is at both ends of the pipes, so it unpickles only its own data.
+Using pickle is safe here, because this module writes the data at both ends of the pipe.
 """
 
 from __future__ import annotations

@@ -12,19 +12,29 @@ from aiohttp import web
 from pyswarm.api import RevisionContent, SourceFile
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import StackRevision
-from pyswarm.status.revisions import current, description, in_progress, rollback_target, short_commit
+from pyswarm.status.revisions import (
+    current,
+    description,
+    in_progress,
+    rollback_target,
+    short_commit,
+    with_broken_commits,
+)
 from web.request import Call, Route, answer
 
 # `Any`: JSON.
 
 
 async def history(call: Call) -> web.StreamResponse:
-    """Return the revisions, newest first, with the numbers of the current one and of the default rollback target."""
-    revisions = await call.client.revisions(call.part("name"))
+    """Return the revisions and broken commits, newest first, with the numbers of the current revision and of the
+    default rollback target."""
+    name = call.part("name")
+    revisions = await call.client.revisions(name)
+    entries = with_broken_commits(name, revisions, await call.client.git_sources())
     now, target = current(revisions), rollback_target(revisions)
     return answer(
         {
-            "revisions": [_serialize(each) for each in reversed(revisions)],
+            "revisions": [_serialize(each) for each in reversed(entries)],
             "current": now and now.number,
             "target": target and target.number,
         }
@@ -103,7 +113,7 @@ async def rollback(call: Call) -> web.StreamResponse:
 
 
 async def files(call: Call) -> web.StreamResponse:
-    """Return the files of the `revision`, by default the current one, as `web.deploying.read` takes them back."""
+    """Return the files of the `revision`, by default the current one, in the format that the editor uploads."""
     name = call.part("name")
     if call.text("revision"):
         number = _number(call.text("revision"))

@@ -36,14 +36,14 @@ class Call:
     """An authenticated and authorized request. Its accessors raise Invalid for bad input."""
 
     request: web.Request
-    person: SignedInUser
+    user: SignedInUser
     auth: Authenticator
     clock: Clock
 
     @property
     def client(self) -> Client:
         """A control API client that acts as the requesting user."""
-        return self.auth.client(self.person)
+        return self.auth.client(self.user)
 
     def part(self, name: str) -> str:
         """Return a path parameter, such as `id` in `/api/services/{id}`."""

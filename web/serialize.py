@@ -17,13 +17,13 @@ from pyswarm.transport.message import own_fields
 
 # `Any` is used because, like the wire codec, this module is generic over all message classes and fields.
 
-_SEEN_WHOLE: Mapping[type, frozenset[str]] = {
+_HIDDEN: Mapping[type, frozenset[str]] = {
     Cluster: frozenset({"root_ca", "unlock_key"}),
     Node: frozenset({"certificates", "certificate_serial", "certificate_wanted"}),
     NodeDescription: frozenset({"root_ca", "store_roots", "wireguard_key", "certificate_issuer"}),
 }
 """Fields that the web UI never shows."""
-_SEEN_AMONG_MANY: Mapping[type, frozenset[str]] = {
+_HIDDEN_IN_LISTS: Mapping[type, frozenset[str]] = {
     Service: frozenset({"previous_spec"}),
 }
 """Fields that are also left out of lists, to keep them small."""
@@ -50,27 +50,27 @@ def whole(obj: Object) -> dict[str, Any]:
 def _task(task: Task) -> dict[str, Any]:
     """Serialize only the fields that lists and tiles show, because there can be thousands of tasks."""
     status = task.status
-    said: dict[str, Any] = {"state": _word(status.state), "timestamp": int(status.timestamp)}
+    shown: dict[str, Any] = {"state": _enum_name(status.state), "timestamp": int(status.timestamp)}
     for name in ("err", "health", "paused", "exit_code"):
         value = getattr(status, name)
         if value not in ("", None, False):
-            said[name] = value
-    if status.message and status.message != said["state"] and status.state < TaskState.RUNNING:
-        said["message"] = status.message
+            shown[name] = value
+    if status.message and status.message != shown["state"] and status.state < TaskState.RUNNING:
+        shown["message"] = status.message
     found: dict[str, Any] = {
         "id": task.id,
         "service_id": task.service_id,
         "service_name": task.service_name,
         "meta": {"created_at": int(task.meta.created_at)},
         "spec_version": task.spec_version,
-        "status": said,
+        "status": shown,
     }
     if task.slot:
         found["slot"] = task.slot
     if task.node_id:
         found["node_id"] = task.node_id
     if task.desired_state != TaskState.RUNNING:
-        found["desired_state"] = _word(task.desired_state)
+        found["desired_state"] = _enum_name(task.desired_state)
     if task.waiting_for:
         found["waiting_for"] = task.waiting_for
     if task.not_before and status.state < TaskState.STARTING:
@@ -83,13 +83,13 @@ def _task(task: Task) -> dict[str, Any]:
 
 
 @cache
-def _writer(cls: type, among_many: bool) -> Write:
-    left_out = _SEEN_WHOLE.get(cls, frozenset()) | (
-        _SEEN_AMONG_MANY.get(cls, frozenset()) if among_many else frozenset()
+def _writer(cls: type, in_list: bool) -> Write:
+    left_out = _HIDDEN.get(cls, frozenset()) | (
+        _HIDDEN_IN_LISTS.get(cls, frozenset()) if in_list else frozenset()
     )
     steps = [
-        (field.name, _default(its), _value(field, among_many))
-        for field, its in zip(wire.fields_of(cls), own_fields(cls), strict=True)
+        (field.name, _default(declared), _value(field, in_list))
+        for field, declared in zip(wire.fields_of(cls), own_fields(cls), strict=True)
         if field.name not in left_out
     ]
 
@@ -112,26 +112,26 @@ def _default(field: dataclasses.Field[Any]) -> Any:
     )
 
 
-def _value(field: wire.Field, among_many: bool) -> Write | None:
+def _value(field: wire.Field, in_list: bool) -> Write | None:
     """Return the converter for a field's values; None if they are valid JSON as they are."""
     if field.shape == "enum":
-        return _word
+        return _enum_name
     if field.shape == "map":
         return dict
     if dataclasses.is_dataclass(field.item):
         if field.shape == "message":
-            return lambda value: _writer(field.item, among_many)(value)
-        return lambda values: [_writer(field.item, among_many)(value) for value in values]
+            return lambda value: _writer(field.item, in_list)(value)
+        return lambda values: [_writer(field.item, in_list)(value) for value in values]
     if field.shape != "scalar":
         return list
-    return {float: _moment, bytes: _text}.get(field.item)
+    return {float: _rounded, bytes: _text}.get(field.item)
 
 
-def _word(value: Any) -> str:
+def _enum_name(value: Any) -> str:
     return value.name.lower()
 
 
-def _moment(value: float) -> float:
+def _rounded(value: float) -> float:
     return round(value, 2)
 
 

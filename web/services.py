@@ -11,7 +11,7 @@ from pyswarm.objects import Service
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, answer
 
-MOST = 100_000
+MAX_REPLICAS = 100_000
 """The maximum number of replicas."""
 
 
@@ -26,8 +26,8 @@ async def _change(
 
 async def scale(call: Call) -> web.StreamResponse:
     count = (await call.body()).get("replicas")
-    if not isinstance(count, int) or isinstance(count, bool) or not 0 <= count <= MOST:
-        raise Invalid(f"replicas must be a whole number from 0 to {MOST:,}")
+    if not isinstance(count, int) or isinstance(count, bool) or not 0 <= count <= MAX_REPLICAS:
+        raise Invalid(f"replicas must be a whole number from 0 to {MAX_REPLICAS:,}")
     found = await call.named(Service)
     mode = found.spec.mode
     if mode.kind == "replicated":

@@ -14,9 +14,9 @@ from web.request import Call, Route, Socket, read_object
 
 SHELL = ("/bin/sh", "-c", "command -v bash >/dev/null 2>&1 && exec bash || exec sh")
 """Runs bash if the image has it, otherwise sh."""
-AHEAD = 512 * 1024
+MAX_UNDRAWN = 512 * 1024
 """The maximum number of bytes sent but not yet drawn. It keeps Ctrl-C responsive during heavy output."""
-LARGEST = 1_000
+MAX_SIZE = 1_000
 """The maximum number of rows or columns."""
 
 
@@ -27,16 +27,16 @@ class _Browser:
         self._socket = socket
         self._session = session
         self._messages = aiter(socket)
-        self._on_the_way = 0
+        self._undrawn = 0
         self._drawn = asyncio.Event()
 
     async def write(self, stream: str, data: bytes) -> None:
         """See `pyswarm.remote.terminal_session.TerminalUser`."""
         del stream
-        while self._on_the_way > AHEAD:
+        while self._undrawn > MAX_UNDRAWN:
             self._drawn.clear()
             await self._drawn.wait()
-        self._on_the_way += len(data)
+        self._undrawn += len(data)
         await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
@@ -46,19 +46,19 @@ class _Browser:
                 if message:
                     return message
                 continue
-            said = read_object(message)
-            if "rows" in said:
-                await self._session.resize(size(said["rows"]), size(said.get("cols")))
-            if isinstance(drawn := said.get("drawn"), int):
-                self._on_the_way -= drawn
+            fields = read_object(message)
+            if "rows" in fields:
+                await self._session.resize(size(fields["rows"]), size(fields.get("cols")))
+            if isinstance(drawn := fields.get("drawn"), int):
+                self._undrawn -= drawn
                 self._drawn.set()
         return b""
 
 
 def size(value: object) -> int:
     """Validate a number of rows or columns. Raises Invalid."""
-    if not isinstance(value, int) or not 0 < value <= LARGEST:
-        raise Invalid(f"a terminal must have 1 to {LARGEST} rows and columns, not {value!r}")
+    if not isinstance(value, int) or not 0 < value <= MAX_SIZE:
+        raise Invalid(f"a terminal must have 1 to {MAX_SIZE} rows and columns, not {value!r}")
     return value
 
 

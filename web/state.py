@@ -26,8 +26,8 @@ class Watches:
         self._clock = clock
         self._watches: dict[Hashable, Watch] = {}
 
-    def of(self, person: SignedInUser) -> Watch:
-        key, client = self._auth.view(person)
+    def of(self, user: SignedInUser) -> Watch:
+        key, client = self._auth.view(user)
         if key not in self._watches:
             self._watches = {each: watch for each, watch in self._watches.items() if not watch.idle}
             self._watches[key] = Watch(client, self._clock)
@@ -38,48 +38,48 @@ class Watches:
             await watch.close()
 
 
-CHANGED = "your permissions have changed; reconnecting"
-AGAIN = 1.0
+PERMISSIONS_CHANGED = "your permissions have changed; reconnecting"
+RETRY_DELAY = 1.0
 """Seconds to wait before retrying when the managers do not answer."""
 KEY = web.AppKey("watches", Watches)
 
 
-def invite(app: web.Application, person: SignedInUser) -> None:
+def invite(app: web.Application, user: SignedInUser) -> None:
     """Start loading the cluster's state for a user who has just been given a sign-in link."""
-    app[KEY].of(person).begin(INVITED)
+    app[KEY].of(user).begin(INVITED)
 
 
 def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
     """Return the cleanup context that owns the watches for the application's lifetime."""
 
-    async def living(app: web.Application) -> AsyncIterator[None]:
+    async def cleanup_context(app: web.Application) -> AsyncIterator[None]:
         app[KEY] = watches = Watches(auth, clock)
         yield
         await watches.close()
 
-    return living
+    return cleanup_context
 
 
 async def follow(call: Call) -> web.StreamResponse:
     """Stream the state until the user's permissions change. The watch is shared, so the managers cannot end it for
     one user."""
-    person = await call.auth.refresh(call.person)
-    if person is None:
-        raise PermissionDenied(CHANGED)
-    watch = call.request.app[KEY].of(person)
+    user = await call.auth.refresh(call.user)
+    if user is None:
+        raise PermissionDenied(PERMISSIONS_CHANGED)
+    watch = call.request.app[KEY].of(user)
     async with (
         call.socket() as socket,
-        run_concurrently(_changed(call, person)) as (changed,),
+        run_concurrently(_changed(call, user)) as (changed,),
         aclosing(watch.messages()) as messages,
     ):
         async for message in messages:
             if changed.done():
-                raise PermissionDenied(CHANGED)
+                raise PermissionDenied(PERMISSIONS_CHANGED)
             await socket.send_json(message)
     return socket.response
 
 
-async def _changed(call: Call, person: SignedInUser) -> None:
+async def _changed(call: Call, user: SignedInUser) -> None:
     """Return when the user's permissions change or their session ends, as seen on a stream of their own."""
     while True:
         events = cast(
@@ -88,12 +88,12 @@ async def _changed(call: Call, person: SignedInUser) -> None:
         try:
             async with aclosing(events) as changes:
                 async for _ in changes:
-                    if await call.auth.refresh(person) != person:
+                    if await call.auth.refresh(user) != user:
                         return
         except PermissionDenied:
             return
         except Unavailable:
-            await asyncio.sleep(AGAIN)
+            await asyncio.sleep(RETRY_DELAY)
 
 
 ROUTES = (Route("GET", "/api/state", follow),)

@@ -15,15 +15,15 @@ from web.request import Call, Route
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-TOGETHER = 0.05
+BATCH_DELAY = 0.05
 """Seconds for which events are batched."""
-MOST_TOGETHER = 500
+MAX_BATCH = 500
 
 
 async def follow(call: Call) -> web.StreamResponse:
     async with (
         call.socket() as socket,
-        aclosing(together(_lines(call.client), MOST_TOGETHER, TOGETHER)) as batches,
+        aclosing(together(_lines(call.client), MAX_BATCH, BATCH_DELAY)) as batches,
     ):
         async for batch in batches:
             await socket.send_json({"events": batch})
@@ -31,9 +31,9 @@ async def follow(call: Call) -> web.StreamResponse:
 
 
 async def _lines(client: Client) -> AsyncGenerator[dict[str, Any]]:
-    narrator = EventFormatter()
+    formatter = EventFormatter()
     async for event in client.events(after=1):
-        if (entry := narrator.tell(event)) is not None:
+        if (entry := formatter.tell(event)) is not None:
             yield entry
 
 

@@ -13,7 +13,7 @@ from pyswarm.validation.roles import grants, written
 from web.request import Call, Route, answer
 
 
-async def people(call: Call) -> web.StreamResponse:
+async def list_users(call: Call) -> web.StreamResponse:
     found = await call.client.users()
     return answer(
         [{"name": each.name, "roles": written(each.grants), "created_at": each.created_at} for each in found]
@@ -54,7 +54,7 @@ def _text(given: Mapping[str, Any], name: str) -> str:
 
 
 ROUTES = (
-    Route("GET", "/api/people", people, needs="admin"),
+    Route("GET", "/api/people", list_users, needs="admin"),
     Route("POST", "/api/people", save, needs="admin"),
     Route("DELETE", "/api/people/{name}", remove, needs="admin"),
     Route("POST", "/api/password", set_password),

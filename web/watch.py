@@ -29,11 +29,11 @@ from web.serialize import brief
 
 log = logging.getLogger(__name__)
 
-GATHER = 0.04
+BATCH_DELAY = 0.04
 """Seconds for which changes are batched into one message."""
-AGAIN = 1.0
+RETRY_DELAY = 1.0
 """Seconds to wait before retrying when the managers do not answer."""
-FRESH = 10.0
+TEXT_REFRESH = 10.0
 """Seconds between refreshes of texts that contain a duration ("for 3 minutes")."""
 LINGER = 5.0
 """Seconds to keep following events after the last browser has left, so that a reload is fast."""
@@ -46,7 +46,7 @@ Ref = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class Status:
     """The status of a service, node or volume."""
 
     progress: Mapping[str, Any] | None
@@ -66,7 +66,7 @@ class Viewer:
         self.needs_snapshot = True
         """Whether the browser must discard its state."""
         self.refs: set[Ref] = set()
-        self.said: set[Ref] = set()
+        self.statuses: set[Ref] = set()
         self.lost: str | None = None
         """Why the managers are unreachable; "" once they are back, None if that has not changed."""
         self.wakeup = asyncio.Event()
@@ -81,7 +81,7 @@ class Watch:
         self._objects: dict[str, dict[str, Object]] = {}
         self._tasks: dict[str, dict[str, Task]] = {}
         """By service."""
-        self._said: dict[Ref, Said] = {}
+        self._statuses: dict[Ref, Status] = {}
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
         """The objects whose status must be recomputed."""
@@ -97,23 +97,23 @@ class Watch:
         """Whether the watch has stopped and holds no state."""
         return self._following is None
 
-    def begin(self, patience: float = LINGER) -> None:
-        """Start following events for a browser that is expected within `patience` seconds."""
+    def begin(self, timeout: float = LINGER) -> None:
+        """Start following events for a browser that is expected within `timeout` seconds."""
         if self._following is None:
             self._following = self._background.start(self._follow(), "following events")
-            asyncio.get_running_loop().call_later(patience, self._rest)
+            asyncio.get_running_loop().call_later(timeout, self._stop_if_unused)
 
     async def messages(self) -> AsyncGenerator[dict[str, Any]]:
         """Yield the messages for one browser."""
-        async with self._looking() as viewer:
+        async with self._viewer() as viewer:
             while True:
                 await viewer.wakeup.wait()
                 if not viewer.needs_snapshot:
-                    await asyncio.sleep(GATHER)
+                    await asyncio.sleep(BATCH_DELAY)
                 yield self._message(viewer)
 
     @asynccontextmanager
-    async def _looking(self) -> AsyncGenerator[Viewer]:
+    async def _viewer(self) -> AsyncGenerator[Viewer]:
         viewer = Viewer()
         self._viewers.add(viewer)
         self.begin()
@@ -124,9 +124,9 @@ class Watch:
         finally:
             self._viewers.discard(viewer)
             if not self._viewers:
-                asyncio.get_running_loop().call_later(LINGER, self._rest)
+                asyncio.get_running_loop().call_later(LINGER, self._stop_if_unused)
 
-    def _rest(self) -> None:
+    def _stop_if_unused(self) -> None:
         """Stop following events and drop the state, unless a browser is connected."""
         if self._viewers or self._following is None:
             return
@@ -141,7 +141,7 @@ class Watch:
         """Return the viewer's pending changes and mark them as sent."""
         message: dict[str, Any] = {"now": self._clock.now()}
         if viewer.needs_snapshot and self._synced:
-            message["anew"] = True
+            message["snapshot"] = True
             viewer.needs_snapshot = False
         put: dict[str, list[Any]] = {}
         gone: dict[str, list[str]] = {}
@@ -151,22 +151,23 @@ class Watch:
                 gone.setdefault(kind, []).append(id)
             else:
                 put.setdefault(kind, []).append(brief(obj))
-        said = {
-            f"{kind}/{id}": _serialize_status(self._said.get((kind, id))) for kind, id in sorted(viewer.said)
+        status = {
+            f"{kind}/{id}": _serialize_status(self._statuses.get((kind, id)))
+            for kind, id in sorted(viewer.statuses)
         }
-        for name, value in (("put", put), ("gone", gone), ("said", said)):
+        for name, value in (("put", put), ("gone", gone), ("status", status)):
             if value:
                 message[name] = value
         if viewer.lost is not None:
             message["lost"] = viewer.lost
-        viewer.refs, viewer.said, viewer.lost = set(), set(), None
+        viewer.refs, viewer.statuses, viewer.lost = set(), set(), None
         viewer.wakeup.clear()
         return message
 
     def _queue_snapshot(self, viewer: Viewer) -> None:
         viewer.needs_snapshot = True
         viewer.refs = {(kind, id) for kind, found in self._objects.items() for id in found}
-        viewer.said = set(self._said)
+        viewer.statuses = set(self._statuses)
         viewer.lost = self._lost or viewer.lost
         viewer.wakeup.set()
 
@@ -182,7 +183,7 @@ class Watch:
             except Exception as error:
                 log.exception("events could not be followed")
                 self._set_connection_error(f"{type(error).__name__}: {error}")
-            await asyncio.sleep(AGAIN)
+            await asyncio.sleep(RETRY_DELAY)
 
     def _set_connection_error(self, text: str) -> None:
         self._lost = text
@@ -192,41 +193,41 @@ class Watch:
 
     async def _listen(self) -> None:
         events = cast("AsyncGenerator[EventMessage]", self._client.events(snapshot=True, brief=True))
-        async with aclosing(events), run_concurrently(self._age()):
+        async with aclosing(events), run_concurrently(self._refresh_durations()):
             fresh: list[Object] = []
             async for event in events:
                 if event.action == "synced":
-                    self._begin(fresh)
+                    self._load_snapshot(fresh)
                     fresh.clear()
                     break
-                fresh += _found(event)
+                fresh += _snapshot_objects(event)
             async for event in events:
-                self._take(event)
+                self._apply(event)
 
     def _forget(self) -> None:
-        self._objects, self._tasks, self._said, self._synced = {}, {}, {}, False
+        self._objects, self._tasks, self._statuses, self._synced = {}, {}, {}, False
 
-    def _begin(self, found: Sequence[Object]) -> None:
+    def _load_snapshot(self, found: Sequence[Object]) -> None:
         """Replace the state with a full snapshot."""
         self._forget()
         for obj in found:
-            self._keep(obj)
+            self._store(obj)
         self._synced, self._lost = True, ""
-        self._explain(
+        self._compute_status(
             {(kind, id) for kind in ("node", "service", "volume") for id in self._objects.get(kind, {})}
         )
         for viewer in self._viewers:
             viewer.lost = ""
             self._queue_snapshot(viewer)
 
-    def _keep(self, obj: Object) -> None:
+    def _store(self, obj: Object) -> None:
         kind = kind_of(obj)
         if isinstance(obj, Task):
-            obj = self._shared(obj)
+            obj = self._with_spec(obj)
             self._tasks.setdefault(obj.service_id, {})[obj.id] = obj
         self._objects.setdefault(kind, {})[obj.id] = obj
 
-    def _shared(self, task: Task) -> Task:
+    def _with_spec(self, task: Task) -> Task:
         """Fill in the spec that managers leave out of a task: its service's current one. Thousands of tasks share
         that object, and later versions of the service are compared with it."""
         service = self._objects.get("service", {}).get(task.service_id)
@@ -241,46 +242,48 @@ class Watch:
             node_id=intern(task.node_id),
         )
 
-    def _take(self, event: EventMessage) -> None:
+    def _apply(self, event: EventMessage) -> None:
         obj = unbox(event.object)
         kind = kind_of(obj)
         if event.action == "remove":
             self._objects.get(kind, {}).pop(obj.id, None)
-            self._said.pop((kind, obj.id), None)
+            self._statuses.pop((kind, obj.id), None)
             if isinstance(obj, Task):
                 self._tasks.get(obj.service_id, {}).pop(obj.id, None)
         else:
-            self._keep(obj)
+            self._store(obj)
         for viewer in self._viewers:
             viewer.refs.add((kind, obj.id))
             viewer.wakeup.set()
         if isinstance(obj, Task):
-            self._ask_about({("service", obj.service_id)})
+            self._mark_stale({("service", obj.service_id)})
         elif isinstance(obj, (Service, Volume)):
-            self._ask_about({(kind, obj.id)})
+            self._mark_stale({(kind, obj.id)})
         elif isinstance(obj, Node):
-            self._ask_about({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
+            self._mark_stale({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
 
     # ------------------------------------------------------------------------------ computing status
 
-    def _ask_about(self, refs: set[Ref]) -> None:
+    def _mark_stale(self, refs: set[Ref]) -> None:
         """Recompute these statuses after a short delay, because a deploy changes many tasks at once."""
         if not self._stale:
-            asyncio.get_running_loop().call_later(GATHER / 2, self._answer)
+            asyncio.get_running_loop().call_later(BATCH_DELAY / 2, self._refresh_stale)
         self._stale |= refs
 
-    def _answer(self) -> None:
+    def _refresh_stale(self) -> None:
         stale, self._stale = self._stale, set()
-        self._explain(stale)
+        self._compute_status(stale)
 
-    async def _age(self) -> None:
+    async def _refresh_durations(self) -> None:
         """Periodically refresh the texts that contain a duration."""
         while True:
-            await asyncio.sleep(FRESH)
-            self._ask_about({ref for ref, said in self._said.items() if said.answer is not None})
-            self._ask_about({("volume", id) for id in self._objects.get("volume", {})})  # a copy becomes late
+            await asyncio.sleep(TEXT_REFRESH)
+            self._mark_stale({ref for ref, status in self._statuses.items() if status.answer is not None})
+            self._mark_stale(
+                {("volume", id) for id in self._objects.get("volume", {})}
+            )  # a copy becomes late
 
-    def _explain(self, refs: Collection[Ref]) -> None:
+    def _compute_status(self, refs: Collection[Ref]) -> None:
         on: dict[str, list[Task]] = {id: [] for kind, id in refs if kind == "node"}
         for task in cast("dict[str, Task]", self._objects.get("task", {})).values() if on else ():
             if task.node_id in on:
@@ -294,22 +297,22 @@ class Watch:
             elif isinstance(obj, Volume):
                 self._set_status((kind, id), self._of_volume(obj))
 
-    def _set_status(self, ref: Ref, said: Said) -> None:
-        if said == self._said.get(ref):
+    def _set_status(self, ref: Ref, status: Status) -> None:
+        if status == self._statuses.get(ref):
             return
-        self._said[ref] = said
+        self._statuses[ref] = status
         for viewer in self._viewers:
-            viewer.said.add(ref)
+            viewer.statuses.add(ref)
             viewer.wakeup.set()
 
-    def _of_volume(self, volume: Volume) -> Said:
+    def _of_volume(self, volume: Volume) -> Status:
         answer = diagnosis.volume(volume, self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
-        return Said(progress, None if answer.well else answer, fixes.for_volume(volume, answer.health))
+        return Status(progress, None if answer.well else answer, fixes.for_volume(volume, answer.health))
 
-    def _of_node(self, node: Node, tasks: Sequence[Task]) -> Said:
+    def _of_node(self, node: Node, tasks: Sequence[Task]) -> Status:
         answer = diagnosis.node(node, self._cluster(tasks))
-        return Said(
+        return Status(
             None,
             None if answer.well else answer,
             fixes.for_node(node),
@@ -324,7 +327,7 @@ class Watch:
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
         return diagnosis.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
 
-    def _of_service(self, service: Service) -> Said:
+    def _of_service(self, service: Service) -> Status:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
         progress = health.progress_of(service, tasks, cluster.now, cluster.known)
@@ -342,7 +345,7 @@ class Watch:
             "lagging": lagging,
             "notes": list(progress.notes),
         }
-        return Said(
+        return Status(
             shown,
             None if answer.well else answer,
             fixes.for_service(service, answer.health),
@@ -351,29 +354,29 @@ class Watch:
         )
 
 
-def _found(event: EventMessage) -> Sequence[Object]:
+def _snapshot_objects(event: EventMessage) -> Sequence[Object]:
     """Return the objects in a snapshot event."""
     if event.found is None:
         return (unbox(event.object),)
     return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
 
 
-def _serialize_status(said: Said | None) -> dict[str, Any] | None:
+def _serialize_status(status: Status | None) -> dict[str, Any] | None:
     """Serialize a status; None for a removed object."""
-    if said is None:
+    if status is None:
         return None
     found: dict[str, Any] = {}
-    if said.progress is not None:
-        found["progress"] = {name: value for name, value in said.progress.items() if value}
-    if said.answer is not None:
+    if status.progress is not None:
+        found["progress"] = {name: value for name, value in status.progress.items() if value}
+    if status.answer is not None:
         found["trouble"] = {
-            "said": list(said.answer.said),
-            "summary": said.answer.summary,
-            "todo": list(said.answer.todo),
-            "going": said.going,
-            "log_of": said.answer.log_of,
-            "fixes": said.fixes,
+            "lines": list(status.answer.said),
+            "summary": status.answer.summary,
+            "todo": list(status.answer.todo),
+            "going": status.going,
+            "log_of": status.answer.log_of,
+            "fixes": status.fixes,
         }
-    if said.notice:
-        found["notice"] = said.notice
+    if status.notice:
+        found["notice"] = status.notice
     return found

@@ -15,8 +15,10 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import urljoin
 
 import pytest
+from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import ConsoleMessage, Page, expect, sync_playwright
 
 PATIENCE = 30_000
@@ -50,6 +52,20 @@ def looking(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
             yield page
             chromium.close()
             assert not wrong, wrong
+
+
+def visit(page: Page, path: str) -> None:
+    """Open a path of the web UI, once the browser has signed in."""
+    expect(page.get_by_role("navigation").get_by_role("link", name="Stacks")).to_be_visible()
+    page.goto(urljoin(page.url, path))
+
+
+def check(page: Page, name: str) -> None:
+    """Assert that the page is accessible. With `SCREENSHOTS=DIR`, also save a picture of it."""
+    found = Axe().run(page).response["violations"]
+    assert not [(each["id"], node["html"]) for each in found for node in each["nodes"]]
+    if directory := os.environ.get("SCREENSHOTS"):
+        page.screenshot(path=f"{directory}/{name}.png", full_page=True)
 
 
 def _is_wrong(said: ConsoleMessage) -> bool:

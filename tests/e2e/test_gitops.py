@@ -1,7 +1,7 @@
 """Five commits are pushed to a followed repository under steady requests, and the leader is killed in the middle.
 
-`make test-gitops` sets PYSWARM_FULL, which cuts the power of the leader's machine instead of killing its manager, and
-adds the incidents that take minutes to observe."""
+`make test-gitops` sets PYSWARM_FULL, which cuts the power of the leader's machine instead of killing its manager,
+follows the commits and rolls back in Chromium, and adds the incidents that take minutes to observe."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ import hmac
 import json
 import os
 import signal
+import socket
 import ssl
 import threading
 import urllib.request
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
 
@@ -22,6 +23,8 @@ from cli.machine.lab import Machine
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from tests import git_server, inbox
+from tests.e2e import gitops_page
+from tests.e2e.browser import looking, visit
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
 
@@ -121,6 +124,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         git_server.serving(swarm.directory / "shop", host) as repository,
         inbox.webhook(host) as deploys,
         inbox.webhook(host) as incidents,
+        looking(second.environment, swarm.directory) if FULL else nullcontext() as page,
     ):
 
         def reported(count: int) -> None:
@@ -142,6 +146,9 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             ran = second.pyswarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate}}", "shop_web")
             typo = repository.push("Syntax error", {"compose.yml": "services: [\n"})
             reported(3)
+            if page:
+                visit(page, "/stacks/shop")
+                gitops_page.see_broken_commit(page, typo, "compose.yml:2")
             waiting = ("notification", "ls", "--format", "{{.Waiting}}")
             until(lambda: asked(second, *waiting) == "0\n0\n", "the deliveries are recorded")
 
@@ -159,15 +166,31 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
                 os.kill(pid, signal.SIGKILL)
             deploys.status = 200
             reported(4)
+            if page:
+                gitops_page.see_broken_commit(page, unbuildable, "no compiler")
 
             repository.push("Crash", {**good, "compose.yml": compose("echo no database; exit 3", first)})
             reported(5)
             assert fetch(address, 30, "/") == "v1 key1 motd1"
-            repository.push("Fix", {**good, "version": "v5\n", "key": "key5\n", "motd": "motd5\n"})
+            fix = {**good, "version": "v5\n", "key": "key5\n", "motd": "motd5\n"}
+            if page:
+                with socket.create_server(
+                    (host, 0)
+                ) as gate:  # the build waits until its connection is closed
+                    step = f"RUN echo compiling; nc {host} {gate.getsockname()[1]}\n"
+                    repository.push("Fix", {**fix, "Dockerfile": dockerfile + step})
+                    gitops_page.watch_build(page, repository.url)
+                    gate.accept()[0].close()
+            else:
+                repository.push("Fix", fix)
             reported(6)
             assert fetch(address, 30, "/") == "v5 key5 motd5"
 
-            second.pyswarm("stack", "rollback", "shop", "2")
+            if page:
+                gitops_page.read_history(page)
+                gitops_page.roll_back(page)
+            else:
+                second.pyswarm("stack", "rollback", "shop", "2")
             assert fetch(address, 30, "/") == "v1 key1 motd1"
             reported(7)
         print(pages, *(f"{each['title']}\n{each['message']}" for each in deploys.messages), sep="\n\n")
@@ -211,7 +234,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         second.pyswarm("swarm", "update", "--ui-addr", ":8443")
         second.pyswarm("stack", "deploy", "--git", repository.url, "--follow", "--poll", "0s", "shop")
         secret = second.pyswarm("stack", "git", "webhook", "shop").split()[-1]
-        repository.push("Announced", {"version": "v6\n"})
+        repository.push("Announced", {**good, "version": "v6\n"})
         until(lambda: call_webhook(second, secret), "the webhook is accepted")
         until(lambda: fetch(address, path="/") == "v6 key5 motd5", "the announced commit is served", PATIENCE)
         until(

@@ -1,17 +1,12 @@
-"""A stack's history in a browser: diffs, editing the deployed files, and rolling back.
-
-`SCREENSHOTS=DIR` saves a picture of each step.
-"""
+"""A stack's history in a browser: diffs, editing the deployed files, and rolling back."""
 
 from __future__ import annotations
 
-import os
 import re
 
-from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Page, expect
+from playwright.sync_api import expect
 
-from tests.e2e.browser import looking
+from tests.e2e.browser import check, looking, visit
 from tests.unit.stack_releases import history, project, settled, specs, swarm
 
 __all__ = ["project", "swarm"]
@@ -32,13 +27,6 @@ configs:
 """
 
 
-def check(page: Page, name: str) -> None:
-    found = Axe().run(page).response["violations"]
-    assert not [(each["id"], node["html"]) for each in found for node in each["nodes"]]
-    if directory := os.environ.get("SCREENSHOTS"):
-        page.screenshot(path=f"{directory}/{name}.png")
-
-
 def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
     def deploy(setting, config, code=0):
         (project / "compose.yml").write_text(FILE.format(setting=setting))
@@ -50,8 +38,7 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
     first = specs(swarm)
     deploy("CRASH=1", "listen 81;\nroot /static;\n<script>alert(1)</script>\n", code=1)
     with looking({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
-        expect(page.get_by_role("link", name="Stacks")).to_be_visible()
-        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + "/stacks/shop")
+        visit(page, "/stacks/shop")
         page.get_by_role("link", name="History").click()
         revisions, changes = (
             page.get_by_role("region", name="Revisions"),

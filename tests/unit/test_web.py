@@ -75,7 +75,7 @@ async def looking(page):
     """Follow the state stream as a browser does. `await told(condition)` waits until the received state meets the
     condition."""
     async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
-        known = {"objects": {}, "said": {}}
+        known = {"objects": {}, "status": {}}
 
         async def told(condition):
             async with asyncio.timeout(15):
@@ -87,7 +87,7 @@ async def looking(page):
                     for kind, ids in message.get("gone", {}).items():
                         for id in ids:
                             known["objects"].pop((kind, id), None)
-                    known["said"].update(message.get("said", {}))
+                    known["status"].update(message.get("status", {}))
             return known
 
         yield told
@@ -103,7 +103,7 @@ async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_e
         assert not watch.idle
         async with asyncio.timeout(15), aclosing(watch.messages()) as messages:
             async for message in messages:
-                if message.get("anew"):
+                if message.get("snapshot"):
                     break
             await asyncio.sleep(0.3)
             assert not watch.idle, "somebody has come"
@@ -117,19 +117,19 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
     async with page_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
         async with looking(page) as told:
             known = await told(lambda k: ("task", "t2") in k["objects"])
-            assert known["last"]["anew"]
-            assert known["said"]["service/s1"]["progress"]["running"] == 2
-            assert "trouble" not in known["said"]["service/s1"]
+            assert known["last"]["snapshot"]
+            assert known["status"]["service/s1"]["progress"]["running"] == 2
+            assert "trouble" not in known["status"]["service/s1"]
             task = known["objects"]["task", "t1"]
             assert task["status"]["state"] == "running" and "spec" not in task
             assert "previous_spec" not in known["objects"]["service", "s1"]
             page.manager.report(
                 _task(1), TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (137): OOM killed")
             )
-            known = await told(lambda k: k["said"]["service/s1"].get("trouble"))
+            known = await told(lambda k: k["status"]["service/s1"].get("trouble"))
             assert known["objects"]["task", "t1"]["status"]["err"].endswith("OOM killed")
-            assert "1 of 2 running" in known["said"]["service/s1"]["trouble"]["said"][0]
-            assert any("memory" in text for text in known["said"]["service/s1"]["trouble"]["todo"])
+            assert "1 of 2 running" in known["status"]["service/s1"]["trouble"]["lines"][0]
+            assert any("memory" in text for text in known["status"]["service/s1"]["trouble"]["todo"])
             await page("DELETE", "/api/services/s1")
             await told(lambda k: k["objects"].get(("service", "s1"), {}).get("pending_delete", True))
 

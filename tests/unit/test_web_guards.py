@@ -77,7 +77,7 @@ async def test_a_cross_site_request_changes_nothing(tmp_path, headers):
 async def test_a_cross_site_request_cannot_read_a_stream(tmp_path):
     async with page_over(tmp_path) as page:
         async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
-            assert (await socket.receive_json())["anew"]
+            assert (await socket.receive_json())["snapshot"]
         for origin in ("https://evil.example", None):
             with pytest.raises(WSServerHandshakeError, match="403"):
                 await page.http.ws_connect("/api/state", origin=origin)

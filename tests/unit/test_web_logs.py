@@ -100,7 +100,7 @@ async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path)
 async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(logs, "MOST_TOGETHER", 50)
+    monkeypatch.setattr(logs, "MAX_BATCH", 50)
     lines = [line(1, number * 1_000, str(number)) for number in range(1_500)]
     async with page_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from pyswarm.objects import GitSource
 from tests.unit.stack_releases import NODES, pinned, project, service, specs, write
 from tests.unit.web_page import page_over
 
@@ -54,3 +55,19 @@ async def test_revisions_that_do_not_exist_are_refused(tmp_path):
         await page("POST", "/api/stacks/shop/revisions/1/rollback", {}, status=404)
         for number in ("0", "x", "9" * 30):
             await page("GET", f"/api/stacks/shop/revisions/{number}/diff", status=400)
+
+
+async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, project):
+    async with page_over(tmp_path, *NODES, GitSource(id="shop", revision=2), live=True) as page:
+
+        async def after(*command: str) -> str:
+            await asyncio.to_thread(page.manager, "stack", *command)
+            return (await page("GET", "/api/repositories"))[0]["outcome"]
+
+        for version in (1, 2):
+            write(project, {"web": service(version)})
+            outcome = await after("deploy", "-d", "shop")
+        assert outcome == "deploying"
+        assert await after("rollback", "-d", "-q", "shop", "1") == "rolled back"
+        assert await after("deploy", "-d", "shop") == "replaced"
+        await page("POST", "/api/stacks/shop/repository/disconnect", {}, status=404)

@@ -9,7 +9,7 @@ const at = (service, what) => `/api/services/${service.id}${what ? `/${what}` : 
 
 export function scale(service) {
   const name = service.spec.name;
-  const now = cluster.said("service", service.id).progress?.desired ?? 1;
+  const now = cluster.status("service", service.id).progress?.desired ?? 1;
   return form(`Scale ${name}`, [{ name: "replicas", label: "Replicas", type: "number", value: String(now), min: 0, max: 100000, required: true }], {
     yes: "Scale",
     submit: (given) => posting(at(service, "scale"), ({ replicas }) => `Scaling ${name} to ${plural(replicas, "replica")}.`)({ replicas: Number(given.replicas) }),

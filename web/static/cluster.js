@@ -2,7 +2,7 @@
 
 import { ask, socket } from "./api.js";
 
-const AGAIN = 1000; // milliseconds until a lost connection is tried again
+const RETRY_DELAY = 1000; // milliseconds until a lost connection is tried again
 
 class State extends EventTarget {
   live = false;
@@ -11,7 +11,7 @@ class State extends EventTarget {
   skew = 0; // seconds that the server's clock is ahead of this one
   #kinds = new Map();
   #tasks = { service_id: new Map(), node_id: new Map() };
-  #said = new Map();
+  #statuses = new Map();
   #versions = new Map();
   #stream = null;
 
@@ -49,17 +49,17 @@ class State extends EventTarget {
   }
 
   /** Returns `{progress, trouble, notice}` of a service, node or volume; see web/watch.py. */
-  said(kind, id) {
-    return this.#said.get(`${kind}/${id}`) ?? {};
+  status(kind, id) {
+    return this.#statuses.get(`${kind}/${id}`) ?? {};
   }
 
-  /** Returns all problems as `{kind, id, said, todo, fixes, log_of}`, nodes first. */
+  /** Returns all problems as `{kind, id, lines, todo, fixes, log_of}`, nodes first. */
   troubles() {
     const found = [];
-    for (const [ref, said] of this.#said) {
-      if (!said.trouble) continue;
+    for (const [ref, status] of this.#statuses) {
+      if (!status.trouble) continue;
       const [kind, id] = ref.split("/");
-      if (this.get(kind, id)) found.push({ kind, id, ...said.trouble });
+      if (this.get(kind, id)) found.push({ kind, id, ...status.trouble });
     }
     return found.sort((a, b) => byName(a.kind, b.kind) || byName(nameOf(this.get(a.kind, a.id)), nameOf(this.get(b.kind, b.id))));
   }
@@ -83,7 +83,7 @@ class State extends EventTarget {
         this.lost = reason || "The web UI's server is not responding.";
         this.#tell(new Set(["connection"]));
         const out = await ask("GET", "/api/session").then(() => false, (error) => error.status === 401);
-        if (!out) setTimeout(() => this.start(), AGAIN);
+        if (!out) setTimeout(() => this.start(), RETRY_DELAY);
       },
     });
   }
@@ -100,10 +100,10 @@ class State extends EventTarget {
       this.lost = message.lost;
       kinds.add("connection");
     }
-    if (message.anew) {
+    if (message.snapshot) {
       for (const kind of this.#kinds.keys()) kinds.add(kind);
       this.#kinds.clear();
-      this.#said.clear();
+      this.#statuses.clear();
       for (const index of Object.values(this.#tasks)) {
         for (const id of index.keys()) this.#touch(index === this.#tasks.node_id ? `tasks on ${id}` : `tasks of ${id}`);
         index.clear();
@@ -120,10 +120,10 @@ class State extends EventTarget {
       kinds.add(kind);
       for (const id of ids) this.#drop(kind, id);
     }
-    for (const [ref, said] of Object.entries(message.said ?? {})) {
-      if (said) this.#said.set(ref, said);
-      else this.#said.delete(ref);
-      kinds.add("said");
+    for (const [ref, status] of Object.entries(message.status ?? {})) {
+      if (status) this.#statuses.set(ref, status);
+      else this.#statuses.delete(ref);
+      kinds.add("status");
       this.#touch(ref);
     }
     this.live = this.synced && !this.lost;
@@ -149,7 +149,7 @@ class State extends EventTarget {
   #drop(kind, id) {
     if (kind === "task") this.#unindex(id);
     this.#kinds.get(kind)?.delete(id);
-    this.#said.delete(`${kind}/${id}`);
+    this.#statuses.delete(`${kind}/${id}`);
   }
 
   #unindex(id) {

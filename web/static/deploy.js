@@ -276,7 +276,7 @@ customElements.define(
         );
       return h(
         "div",
-        { class: "stack said-of-file", role: "status" },
+        { class: "stack file-status", role: "status" },
         this.#reading && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Checking …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 error" : `${problems.length} errors`)) : h("p", {}, h("span", { class: "badge good" }, "The file is valid"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
         (problems.length > 0 || warnings.length > 0) && h("ul", { class: "mistakes" }, problems.map((each) => row(each, "bad")), warnings.map((each) => row(each, "busy"))),
         missing.length > 0 && h("p", {}, "Referenced files are missing: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#look(name)) }, `create ${name}`), " "]), "or drop them here."),
@@ -295,7 +295,7 @@ customElements.define(
       return [
         h("h2", {}, changes ? `Changes: ${changes}` : `${plan.stack} is up to date`),
         plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
-        plan.said.map((each) => h("p", { class: "warned" }, each)),
+        plan.notes.map((each) => h("p", { class: "warned" }, each)),
         waves(plan),
         h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];

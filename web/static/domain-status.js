@@ -19,7 +19,7 @@ export function followDomains() {
   const poll = async () => {
     if (!hasDomains() || Date.now() - asked < EVERY / 2) return;
     asked = Date.now();
-    known = await ask("GET", "/api/domains").catch(() => known); // the page reports a lost connection by itself
+    known = await ask("GET", "/api/domains").catch(() => known); // main.js reports a lost connection
     cluster.changed("domain");
   };
   const timer = setInterval(poll, EVERY);

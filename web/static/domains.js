@@ -65,6 +65,6 @@ function row(domain) {
 }
 
 async function renew({ host }) {
-  const text = "Certificates renew themselves, and a CA limits how often it signs one name. Use this after you have fixed the cause of a failure.";
+  const text = "Certificates are renewed automatically, and certificate authorities rate-limit requests. Renew manually only after you have fixed the cause of a failure.";
   if (await confirm(`Get a new certificate for ${host}?`, { text, yes: "Renew" })) await act("POST", `/api/domains/${encodeURIComponent(host)}/renew`, undefined, `Renewing the certificate of ${host}.`);
 }

@@ -86,7 +86,7 @@ class CodeEditor extends HTMLElement {
           { key: number, class: wrong.length ? "wrong" : undefined, style: { top: `${(number - 1) * ROW}px` } },
           h("span", { class: "number" }, String(number)),
           text.length < 2_000 ? coloured(text) : text,
-          wrong.length > 0 && h("span", { class: "said" }, wrong.map((each) => each.text).join(" · ")),
+          wrong.length > 0 && h("span", { class: "inline-error" }, wrong.map((each) => each.text).join(" · ")),
         );
       }),
     );

@@ -9,7 +9,7 @@ import { View } from "./view.js";
 
 const MOST = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
-const AGAIN = 1000; // milliseconds until a lost connection is retried
+const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
@@ -49,7 +49,7 @@ customElements.define(
         },
         closed: (reason) => {
           this.#lost = reason || "The connection was lost.";
-          this.#timer = setTimeout(() => this.#follow(), AGAIN);
+          this.#timer = setTimeout(() => this.#follow(), RETRY_DELAY);
           this.update();
         },
       });

@@ -17,8 +17,13 @@ const STATES = {
   failed: { tone: "bad", word: "failed" },
   superseded: { tone: "idle", word: "superseded" },
 };
-const WHILE_GOING = 1000; // milliseconds between reloads of the list
-const OTHERWISE = 5000;
+const NOT_DEPLOYED = { tone: "bad", word: "not deployed" };
+const POLL_DURING_ROLLOUT = 1000; // milliseconds between reloads of the list
+const POLL_WHEN_IDLE = 5000;
+
+/** Identifies an entry in the address. A git commit that failed before it could become a revision has no number. */
+const idOf = (entry) => String(entry.number || entry.commit);
+const nameOf = (entry) => (entry.number ? `Revision ${entry.number}` : `Commit ${entry.commit}`);
 
 // The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, and `?from=N` another comparison.
 customElements.define(
@@ -28,7 +33,7 @@ customElements.define(
     #history = null; // {stack, revisions, current, target}
     #error = "";
     #timer = 0;
-    #changes = { path: "" }; // the request that was made last, and its `found` or `error`
+    #changes = { path: "" }; // the latest request for a diff or plan: its `path`, and its `found` or `error`
     #busy = false;
 
     get #stack() {
@@ -41,7 +46,7 @@ customElements.define(
 
     get #chosen() {
       const { revisions } = this.#history;
-      return this.route.parts[1] ? revisions.find((each) => String(each.number) === this.route.parts[1]) : revisions[0];
+      return this.route.parts[1] ? revisions.find((each) => idOf(each) === this.route.parts[1]) : revisions[0];
     }
 
     get #rollingBack() {
@@ -74,13 +79,13 @@ customElements.define(
       }
       this.update();
       clearTimeout(this.#timer);
-      if (this.isConnected) this.#timer = setTimeout(() => this.#load(), this.#history?.revisions[0]?.going ? WHILE_GOING : OTHERWISE);
+      if (this.isConnected) this.#timer = setTimeout(() => this.#load(), this.#history?.revisions.some((each) => each.going) ? POLL_DURING_ROLLOUT : POLL_WHEN_IDLE);
     }
 
     /** Fetches the chosen revision's changes. A rollback's plan is fetched again once another revision is current. */
     async #loadChanges() {
       const chosen = this.#chosen;
-      if (!chosen) return;
+      if (!chosen?.number) return;
       const what = this.#rollingBack ? `rollback?current=${this.#history.current}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
       const path = `${this.#api}/${chosen.number}/${what}`;
       if (path === this.#changes.path && !this.#changes.error) return;
@@ -131,13 +136,13 @@ customElements.define(
       const item = (each) =>
         h(
           "li",
-          { key: each.number },
+          { key: idOf(each) },
           h(
             "a",
-            { href: this.#link(each.number), "aria-current": each === this.#chosen ? "true" : undefined },
-            h("span", { class: "row" }, h("strong", {}, `Revision ${each.number}`), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(STATES[each.state] ?? { tone: "idle", word: each.state })),
+            { href: this.#link(idOf(each)), "aria-current": each === this.#chosen ? "true" : undefined },
+            h("span", { class: "row" }, h("strong", {}, nameOf(each)), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(each.number ? (STATES[each.state] ?? { tone: "idle", word: each.state }) : NOT_DEPLOYED)),
             h("span", { class: "break" }, each.description),
-            h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.commit && [" · ", h("code", {}, each.commit)]),
+            h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.number > 0 && each.commit && [" · ", h("code", {}, each.commit)]),
           ),
         );
       return h("section", { class: "card", "aria-label": "Revisions" }, h("ol", { class: "revisions" }, revisions.map(item)));
@@ -146,6 +151,7 @@ customElements.define(
     #details(history) {
       const chosen = this.#chosen;
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
+      if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("h2", {}, nameOf(chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
       const { found, error } = this.#changes;
       const changes = error ? h("p", { class: "refused" }, sentence(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
       return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
@@ -169,7 +175,7 @@ customElements.define(
     #revision(chosen, { revisions, current }, changes) {
       const { number } = chosen;
       const from = this.#changes.found?.from;
-      const others = revisions.filter((each) => each !== chosen);
+      const others = revisions.filter((each) => each !== chosen && each.number);
       return [
         h(
           "div",

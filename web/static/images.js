@@ -1,6 +1,7 @@
-// The images of each node.
+// The Images view: the images of each node, and the builds that are running.
 
 import { act, ask, socket } from "./api.js";
+import { buildCard, pollBuilds } from "./builds.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
@@ -22,6 +23,12 @@ customElements.define(
     #images = null;
     #error = "";
     #pull = null; // {text, step, began, stream}
+    #builds = pollBuilds(this);
+    #building = 0; // the number of builds at the last redraw
+
+    opened() {
+      this.#builds.refresh();
+    }
 
     closed() {
       this.#pull?.stream.close();
@@ -40,7 +47,9 @@ customElements.define(
       const nodes = cluster.all("node");
       const node = cluster.named("node", this.route.query.get("node") ?? "") ?? nodes.find((each) => stateOfNode(each) === "ready") ?? nodes[0];
       if (!node) return h("h1", {}, "Images");
-      if (node.id !== this.#nodeId) this.#load(node);
+      const buildEnded = this.#builds.value.length < this.#building;
+      this.#building = this.#builds.value.length;
+      if (node.id !== this.#nodeId || buildEnded) this.#load(node);
       return [
         h(
           "div",
@@ -60,6 +69,7 @@ customElements.define(
           "div",
           { class: "stack" },
           this.#pull && h("section", { class: "card", key: "pull", "aria-label": "Pull" }, h("div", { class: "row" }, h("strong", { class: "grow break" }, this.#pull.text), elapsed(this.#pull.began)), h("p", { class: "muted small break" }, this.#pull.step)),
+          this.#builds.value.map(buildCard),
           this.#list(node),
         ),
       ];

@@ -3,12 +3,12 @@
 import { ask, socket } from "./api.js";
 import { fields, level, plain } from "./logtext.js";
 
-const MOST = 50_000; // lines
-const MOST_TEXT = 24_000_000; // characters
-const AT_ONCE = 5_000; // lines dropped at once when the limit is reached
-const ROOMY = MOST_TEXT * 0.8; // characters kept after the limit was reached
+const MAX_LINES = 50_000; // lines
+const MAX_TEXT = 24_000_000; // characters
+const DROPPED_LINES = 5_000; // lines dropped at once when the limit is reached
+const KEPT_TEXT = MAX_TEXT * 0.8; // characters kept after the limit was reached
 const FULL = 8_000; // the length of `rows` in a full batch, which means that more lines are waiting; see web/logs.py
-const AGAIN = 1000; // milliseconds until a lost connection is retried
+const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const SECOND = 1_000_000;
 
 export class Line {
@@ -105,7 +105,7 @@ export class LogStream extends EventTarget {
   }
 
   get #full() {
-    return this.lines.length >= MOST || this.#text >= MOST_TEXT;
+    return this.lines.length >= MAX_LINES || this.#text >= MAX_TEXT;
   }
 
   /** The URL for downloading these logs. */
@@ -197,7 +197,7 @@ export class LogStream extends EventTarget {
     } catch (error) {
       if (this.#closed) return null;
       this.#become("broken", error.message);
-      if (!this.lines.length && (!error.status || error.status >= 500)) this.#timer = setTimeout(() => this.#begin(before), AGAIN);
+      if (!this.lines.length && (!error.status || error.status >= 500)) this.#timer = setTimeout(() => this.#begin(before), RETRY_DELAY);
       return null;
     } finally {
       this.loading = false;
@@ -206,7 +206,7 @@ export class LogStream extends EventTarget {
 
   #forgetNewest() {
     let left = this.lines.length;
-    for (let text = this.#text; left > MOST - AT_ONCE || text > ROOMY; text -= this.lines[left].text.length) left--;
+    for (let text = this.#text; left > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; text -= this.lines[left].text.length) left--;
     const gone = this.lines.splice(left);
     for (const line of gone) this.#text -= line.text.length;
     while (this.shown.length && gone.length && this.shown.at(-1).time >= gone[0].time) this.shown.pop();
@@ -238,7 +238,7 @@ export class LogStream extends EventTarget {
       },
       closed: (reason) => {
         this.#become("broken", reason || "The connection was lost.");
-        this.#timer = setTimeout(() => this.#follow({ seconds: 5 }), AGAIN);
+        this.#timer = setTimeout(() => this.#follow({ seconds: 5 }), RETRY_DELAY);
       },
     });
   }
@@ -261,7 +261,7 @@ export class LogStream extends EventTarget {
 
   #forgetOldest() {
     let most = 0;
-    for (let text = this.#text; this.lines.length - most > MOST - AT_ONCE || text > ROOMY; most++) text -= this.lines[most].text.length;
+    for (let text = this.#text; this.lines.length - most > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; most++) text -= this.lines[most].text.length;
     while (most < this.lines.length && this.lines[most].time === this.lines[most - 1].time) most++;
     const gone = this.lines.splice(0, most);
     for (const line of gone) this.#text -= line.text.length;

@@ -30,7 +30,7 @@ export function pieces(text) {
 }
 
 function shown({ on, color, ground }) {
-  if (ground.startsWith("#") && !color.startsWith("#")) color = isLight(ground) ? "#000000" : "#ffffff"; // not the theme's
+  if (ground.startsWith("#") && !color.startsWith("#")) color = isLight(ground) ? "#000000" : "#ffffff"; // an RGB value, not a colour of the theme
   const names = [...on].map((each) => `sgr-${each}`);
   if (color && !color.startsWith("#")) names.push(`ink-${color}`);
   if (ground && !ground.startsWith("#")) names.push(`ground-${ground}`);
@@ -95,14 +95,14 @@ const WORDS = {
 const NAMED = /\b(?:level|lvl|severity)=["']?([a-z]+)/i;
 const SPELT = /(?:^|[\s[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC|ALERT|EMERG|SEVERE)(?=$|[\s\]):|,"])/;
 const BRACKETED = /[[<](trace|debug|info|notice|warn|warning|error|err|crit|critical|alert|emerg|fatal)[\]>]/i;
-const LETTER = /^([IWEF])\d{4} \d\d:\d\d:\d\d/; // glog's and Kubernetes'
+const LETTER = /^([IWEF])\d{4} \d\d:\d\d:\d\d/; // the format of glog and Kubernetes
 
 /** Returns the index in LEVELS, or -1 if the line has no level. `json` is the result of `fields`. */
 export function level(text, json) {
   if (json) {
-    const said = json.level ?? json.severity ?? json.lvl ?? json.levelname ?? json["log.level"] ?? json["@l"];
-    if (typeof said === "number") return said >= 50 ? 3 : said >= 40 ? 2 : said >= 30 ? 1 : 0; // pino's and bunyan's
-    return WORDS[String(said ?? "").toLowerCase()] ?? -1;
+    const given = json.level ?? json.severity ?? json.lvl ?? json.levelname ?? json["log.level"] ?? json["@l"];
+    if (typeof given === "number") return given >= 50 ? 3 : given >= 40 ? 2 : given >= 30 ? 1 : 0; // the numeric levels of pino and bunyan
+    return WORDS[String(given ?? "").toLowerCase()] ?? -1;
   }
   const start = text.length > 200 ? text.slice(0, 200) : text;
   const found = NAMED.exec(start) ?? SPELT.exec(start) ?? BRACKETED.exec(start);

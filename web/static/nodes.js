@@ -28,7 +28,7 @@ function boundToNode(task, node) {
 customElements.define(
   "view-nodes",
   class extends View {
-    watches = ["node", "task", "volume", "said", "usage"];
+    watches = ["node", "task", "volume", "status", "usage"];
     ticks = true;
     #disks = {};
 

@@ -26,7 +26,7 @@ function inSight(width, tiles) {
 customElements.define(
   "view-now",
   class extends View {
-    watches = ["node", "service", "task", "said", "connection", "usage", "domain"];
+    watches = ["node", "service", "task", "status", "connection", "usage", "domain"];
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 

@@ -67,7 +67,7 @@ export function shortName(service) {
 }
 
 export function conditionOfService(service) {
-  const { progress, trouble } = cluster.said("service", service.id);
+  const { progress, trouble } = cluster.status("service", service.id);
   if (service.pending_delete) return { tone: "idle", word: "being removed" };
   if (service.spec.stopped) return { tone: "idle", word: "stopped" };
   if (!progress) return { tone: "idle", word: "" };
@@ -92,7 +92,7 @@ export function updateOf(service) {
   if (!status || !(status.state in UPDATES)) return null;
   const tasks = cluster.tasksOf(service.id).filter((task) => wanted(task) && alive(task));
   const done = tasks.filter((task) => task.spec_version === (service.spec_version ?? 1) && stateOf(task) === "running").length;
-  const total = cluster.said("service", service.id).progress?.desired ?? tasks.length;
+  const total = cluster.status("service", service.id).progress?.desired ?? tasks.length;
   return { word: UPDATES[status.state], message: status.message ?? "", done, total, tone: status.state.includes("paused") ? "bad" : "busy" };
 }
 
@@ -210,13 +210,13 @@ export function withRemedies(description, { todo, fixes, log_of: task }) {
 
 /** The problem of a service or node with its remedies, or else a notice about it. */
 export function troubleOf(kind, id) {
-  const { trouble, notice } = cluster.said(kind, id);
+  const { trouble, notice } = cluster.status(kind, id);
   if (!trouble) return notice ? h("div", { class: "trouble going", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
   return h(
     "div",
     { class: `trouble${trouble.going ? " going" : ""}`, key: "trouble" },
     icon(trouble.going ? "restart" : "warn"),
-    withRemedies([h("p", {}, h("strong", {}, trouble.said[0])), trouble.said.slice(1).map((text) => h("p", { class: "break" }, sentence(text)))], trouble),
+    withRemedies([h("p", {}, h("strong", {}, trouble.lines[0])), trouble.lines.slice(1).map((text) => h("p", { class: "break" }, sentence(text)))], trouble),
   );
 }
 

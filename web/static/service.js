@@ -16,7 +16,7 @@ import { View } from "./view.js";
 customElements.define(
   "view-service",
   class extends View {
-    watches = ["service", "task", "node", "network", "said", "usage"];
+    watches = ["service", "task", "node", "network", "status", "usage"];
     ticks = true;
     #revealed = ""; // the id of the service whose environment values are shown
     #following = "";
@@ -47,7 +47,7 @@ customElements.define(
           h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service)))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service) && cluster.said("service", service.id).trouble?.going) && troubleOf("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#uses(service), this.#facts(service)), this.#inside(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).trouble?.going) && troubleOf("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#uses(service), this.#facts(service)), this.#inside(service)),
       ];
     }
 

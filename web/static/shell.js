@@ -10,7 +10,7 @@ customElements.define(
   class extends View {
     watches = ["task", "node"];
     #count = 0; // counts the opened shells, so that each gets a new iframe
-    #said = "";
+    #status = "";
     #over = false;
     #connected = false;
     #missing = false;
@@ -20,7 +20,7 @@ customElements.define(
       if (data.open) this.#connected = true;
       if (data.missing) this.#missing = true;
       if (data.ended || data.closed) {
-        this.#said ||= data.ended || data.closed;
+        this.#status ||= data.ended || data.closed;
         this.#over = true;
       }
       this.update();
@@ -35,13 +35,13 @@ customElements.define(
     }
 
     routeChanged(route) {
-      this.#anew();
+      this.#restart();
       super.routeChanged(route);
     }
 
-    #anew() {
+    #restart() {
       this.#count++;
-      this.#said = "";
+      this.#status = "";
       this.#over = this.#connected = false;
       this.update();
     }
@@ -84,7 +84,7 @@ customElements.define(
         open
           ? h("iframe", { key: `${frame} ${this.#count}`, src: frame, title: "Terminal. Press Shift+Escape to leave it." })
           : h("p", { class: "none muted" }, "Choose a running container on any node to open a shell in it."),
-        h("p", { class: "small muted", role: "status" }, this.#said || (connecting ? "Connecting …" : open && "Shift+Esc leaves the terminal. Ctrl+C copies the selected text.")),
+        h("p", { class: "small muted", role: "status" }, this.#status || (connecting ? "Connecting …" : open && "Shift+Esc leaves the terminal. Ctrl+C copies the selected text.")),
       ];
     }
 
@@ -92,7 +92,7 @@ customElements.define(
       event.preventDefault();
       const { task, command } = event.target.elements;
       const address = `/shell/${task.value}${command.value ? `?command=${encodeURIComponent(command.value)}` : ""}`;
-      if (address === location.pathname + location.search) this.#anew();
+      if (address === location.pathname + location.search) this.#restart();
       else go(address);
     };
   },

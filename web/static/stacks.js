@@ -1,12 +1,15 @@
-// The Stacks view: all stacks with their services, or one stack with its dependencies.
+// The Stacks view: all stacks with their services, or one stack with its dependencies and git repository.
 
 import { remove, removeStack, restart, scale } from "./actions.js";
+import { buildCard, pollBuilds } from "./builds.js";
+import { channelsCard, pollChannels } from "./channels.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { follow, use } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { badge, conditionOfService, empty, imageOf, linkTo, plural, shortName, size, stacks, troubleOf } from "./parts.js";
+import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { portLinks } from "./ports.js";
@@ -15,31 +18,44 @@ import { View } from "./view.js";
 customElements.define(
   "view-stacks",
   class extends View {
-    watches = ["service", "task", "node", "said", "usage"];
+    watches = ["service", "task", "node", "status", "usage"];
+    #repositories = pollRepositories(this);
+    #builds = pollBuilds(this);
+    #channels = pollChannels(this);
 
     opened() {
       this.closed = follow();
+      this.#repositories.refresh();
+      this.#builds.refresh();
+      if (may("admin")) this.#channels.refresh();
+    }
+
+    /** Returns the stacks with their repositories. A stack whose first commit is not deployed yet has no services. */
+    #stacks() {
+      const running = stacks();
+      const waiting = this.#repositories.value.filter(({ stack }) => !running.some(({ name }) => name === stack)).map(({ stack }) => ({ name: stack, services: [] }));
+      return [...waiting, ...running].map((each) => ({ ...each, repository: this.#repositories.value.find(({ stack }) => stack === each.name) }));
     }
 
     render() {
       const [name] = this.route.parts;
       title(name ?? "Stacks");
       if (name === undefined) return this.#all();
-      const stack = stacks().find((each) => each.name === name);
-      if (!stack) return [h("h1", {}, name), cluster.synced && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
+      const stack = this.#stacks().find((each) => each.name === name);
+      if (!stack) return [h("h1", {}, name), cluster.synced && this.#repositories.loaded && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
       return this.#one(stack);
     }
 
     #all() {
-      const found = stacks();
+      const found = this.#stacks();
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
         cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or run ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
-        h("div", { class: "stack" }, found.map((stack) => this.#card(stack))),
+        h("div", { class: "stack" }, found.map((stack) => this.#card(stack)), channelsCard(this.#channels.value)),
       ];
     }
 
-    #card({ name, services }) {
+    #card({ name, services, repository }) {
       const wrong = services.filter((service) => conditionOfService(service).tone === "bad").length;
       return h(
         "section",
@@ -48,14 +64,15 @@ customElements.define(
           "div",
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
+          repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository)),
           wrong > 0 ? badge({ tone: "bad", word: `${wrong} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
       );
     }
 
-    #one({ name, services }) {
-      const wrong = services.filter((service) => cluster.said("service", service.id).trouble || cluster.said("service", service.id).notice);
+    #one({ name, services, repository }) {
+      const wrong = services.filter((service) => cluster.status("service", service.id).trouble || cluster.status("service", service.id).notice);
       return [
         h(
           "div",
@@ -71,13 +88,17 @@ customElements.define(
           "div",
           { class: "stack" },
           wrong.map((service) => h("div", { key: service.id }, h("h2", { class: "over-trouble" }, h("a", { href: linkTo.service(service) }, shortName(service))), troubleOf("service", service.id))),
+          this.#builds.value.filter((build) => build.stack === name).map(buildCard),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
+          repository && repositoryCard(repository, () => this.#repositories.refresh()),
+          channelsCard(this.#channels.value.filter((channel) => channel.stacks.length === 0 || channel.stacks.includes(name))),
         ),
       ];
     }
 
     #table(services) {
+      if (services.length === 0) return h("p", { class: "muted" }, "No services are deployed.");
       return h(
         "table",
         { class: "list folds services" },

@@ -4,7 +4,7 @@ import { cluster } from "./cluster.js";
 import { render } from "./dom.js";
 
 export class View extends HTMLElement {
-  /** The kinds of objects that trigger a redraw. "said" (status), "usage" and "connection" count as kinds. */
+  /** The kinds of objects that trigger a redraw. "status", "usage" and "connection" count as kinds. */
   watches = [];
   route = { path: "", parts: [], query: new URLSearchParams() };
   /** Whether it shows relative times, and must redraw periodically. */

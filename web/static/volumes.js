@@ -19,14 +19,14 @@ function users(volume) {
 }
 
 function about(copy) {
-  const said = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size unknown";
-  return copy.use && copy.copied_at ? [`${said} from `, since(copy.copied_at), " ago"] : said;
+  const text = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size unknown";
+  return copy.use && copy.copied_at ? [`${text} from `, since(copy.copied_at), " ago"] : text;
 }
 
 customElements.define(
   "view-volumes",
   class extends View {
-    watches = ["volume", "service", "node", "said"];
+    watches = ["volume", "service", "node", "status"];
     ticks = true;
     #copies = null; // the copies that the nodes last reported
     #asked = "";
@@ -95,7 +95,7 @@ customElements.define(
     #place(volume, copies) {
       const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, about(copy))));
       if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "not on any node yet"));
-      const { progress, trouble } = cluster.said("volume", volume.id);
+      const { progress, trouble } = cluster.status("volume", volume.id);
       if (volume.move) {
         const word = `${volume.move.snapshot ? "restoring on" : "moving to"} ${nameOf(cluster.get("node", volume.move.to))}`;
         rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
@@ -103,7 +103,7 @@ customElements.define(
       if (volume.trouble) rows.push(h("p", { key: "trouble", class: "bad-text small" }, volume.trouble));
       if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
       if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `failed over to a copy from ${new Date(volume.started_from * 1000).toLocaleString()}`));
-      if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.said[0]));
+      if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.lines[0]));
       const lost = homeIsLost(volume) && !volume.move;
       rows.push(h("div", { key: "fixes", class: "row fixes" }, fixButtons(lost ? [["fail_over", volume.id], ["restore_volume", volume.id]] : trouble?.fixes)));
       return rows;

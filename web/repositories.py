@@ -1,0 +1,54 @@
+"""The git repositories that stacks are deployed from: show their state, pause and resume them, and deploy now."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from aiohttp import web
+
+from pyswarm.api import ChangeGitRequest
+from pyswarm.errors import NotFound
+from pyswarm.objects import GitSource, StackRevision
+from pyswarm.status.repositories import state_of
+from web.request import Call, Route, answer
+
+
+async def repositories(call: Call) -> web.StreamResponse:
+    sources = await call.client.git_sources()
+    newest = {each.stack: each for each in await call.client.revisions()} if sources else {}
+    return answer([_serialize(each, newest.get(each.id)) for each in sources])
+
+
+def _outcome(source: GitSource, newest: StackRevision | None) -> str:
+    """Return the state of the revision that the last commit made, or what has replaced it since."""
+    if newest is None or newest.number == source.revision:
+        return newest.state if newest else ""
+    return "rolled back" if newest.restores else "replaced"
+
+
+def _serialize(source: GitSource, newest: StackRevision | None) -> Mapping[str, object]:
+    same = ("author", "paused", "revision", "failure", "trouble", "warnings")
+    settings = ("url", "ref", "path", "follow", "poll", "privileged")
+    return {
+        **{name: getattr(source, name) for name in same},
+        **{name: getattr(source.settings, name) for name in settings},
+        "stack": source.id,
+        "state": state_of(source),
+        "outcome": _outcome(source, newest),
+        "commit": source.commit[:7],
+        "preparing": source.preparing[:7],
+    }
+
+
+async def change(call: Call) -> web.StreamResponse:
+    action = call.part("action")
+    if action not in ("pause", "resume", "deploy"):
+        raise NotFound(f"no such action: {action}: use pause, resume or deploy")
+    await call.client.change_git(ChangeGitRequest(stack=call.part("name"), action=action))
+    return answer({})
+
+
+ROUTES = (
+    Route("GET", "/api/repositories", repositories),
+    Route("POST", "/api/stacks/{name}/repository/{action}", change, needs="operator"),
+)

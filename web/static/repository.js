@@ -1,0 +1,46 @@
+// The git repository that a stack is deployed from: its state, its last commit and the last error.
+
+import { act } from "./api.js";
+import { h } from "./dom.js";
+import { badge, facts, linkTo, sentence, span } from "./parts.js";
+import { Poll } from "./poll.js";
+import { may } from "./session.js";
+
+const TONES = { preparing: "busy", following: "good", retrying: "bad", paused: "busy", "not following": "idle" };
+const OUTCOMES = { succeeded: "good", failed: "bad", "rolled back": "bad", replaced: "idle" };
+
+export const pollRepositories = (view) => new Poll(view, "/api/repositories", (found) => (found.some((each) => each.state === "preparing") ? 1000 : 3000));
+
+export const repositoryBadge = ({ state, preparing }) => badge({ tone: TONES[state], word: `${state} ${preparing}`.trim() });
+
+/** `changed` is called after the user has pressed one of the buttons. */
+export function repositoryCard(repository, changed) {
+  const { stack, commit, revision, failure, trouble, follow, paused, poll } = repository;
+  const button = (label, action, done) => h("button", { class: "button", key: action, onclick: () => act("POST", `/api/stacks/${encodeURIComponent(stack)}/repository/${action}`, {}, done).then(changed) }, label);
+  return h(
+    "section",
+    { class: "card stack", key: "repository", "aria-label": "Git repository" },
+    h(
+      "div",
+      { class: "row" },
+      h("h2", {}, "Git repository"),
+      repositoryBadge(repository),
+      h("span", { class: "grow" }),
+      may("operator") && [
+        follow && (paused ? button("Resume", "resume", `New commits are deployed to ${stack} again.`) : button("Pause", "pause", `New commits are not deployed to ${stack} until you resume.`)),
+        button("Deploy latest commit", "deploy", `Deploying the latest commit to ${stack}.`),
+      ],
+    ),
+    trouble && h("p", { class: "bad-text break", key: "trouble" }, "The last check failed: ", sentence(trouble)),
+    failure && h("div", { key: "failure" }, h("p", { class: "bad-text" }, `Commit ${commit} cannot be deployed. The stack was not changed.`), h("pre", { class: "error-text" }, failure)),
+    repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", sentence(text))),
+    facts([
+      ["URL", h("span", { class: "break" }, repository.url)],
+      ["Branch or tag", repository.ref || "The default branch"],
+      ["Directory", repository.path],
+      ["Checked", follow && !paused && (poll ? `Every ${span(poll)}, and at each webhook` : "At each webhook")],
+      ["Last commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`), " ", repository.outcome && badge({ tone: OUTCOMES[repository.outcome] ?? "busy", word: repository.outcome })]]],
+      ["Connected by", `${repository.author}${repository.privileged ? ", with access to the nodes (--privileged)" : ""}`],
+    ]),
+  );
+}
