@@ -422,8 +422,10 @@ def info(format: str) -> None:
 
 
 def _local_info(app: App) -> tuple[str, InfoResponse] | None:
-    """Return this machine's swarm state (inactive, locked, or active for a worker) and info when it has no manager to
-    ask. Returns None if a manager should have answered or this user cannot read the node's state."""
+    """Answer `pyswarm info` from local files, on a machine that runs no usable manager.
+
+    Returns the swarm state (inactive, locked, or active on a worker) and the details. Returns None for a remote
+    context, on an unlocked manager, and if this user cannot read the files."""
     from pyswarm.api import InfoResponse
     from pyswarm.host import nodeconfig
 

@@ -60,7 +60,9 @@ def _check(server: str, username: str, password: str) -> None:
         try:
             current_app().run(lambda client: ask(client, request))
         except PermissionDenied as refusal:
-            raise PermissionDenied(f"{refusal}; from this machine: {unreachable}") from None
+            raise PermissionDenied(
+                f"{refusal}; this machine could not check the login either: {unreachable}"
+            ) from None
         except PyswarmError:
             raise unreachable from None
 

@@ -214,8 +214,9 @@ class _Planner:
     ) -> None:
         """Translate the constraints that name Swarm's nodes, and add constraints for the nodes with the service's data.
 
-        The Swarm spec always gets those, for `--back`. The Compose file needs them only for paths on the node and for
-        volumes on several nodes, because pyswarm keeps a service on the node of any other volume by itself."""
+        The saved Swarm spec, which `--back` restores, always gets the added constraints. The Compose file needs them
+        only for paths on the node and for volumes on several nodes, because pyswarm keeps a service on the node of any
+        other volume by itself."""
         placement = spec["TaskTemplate"].get("Placement") or {}
         own = placement.get("Constraints") or []
         constraints = [self._constraint(each) for each in own]

@@ -125,8 +125,10 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
-    """Return a container's stored extra fields after `docker update` changed its HostConfig. `shown` has the values
-    that the updated spec yields for the changed fields."""
+    """Return a container's stored extra fields after `docker update` changed its HostConfig.
+
+    `changes` has the values that the client sent, and `shown` those that `docker inspect` would derive from the updated
+    spec. A sent value is stored only if it differs from the derived one."""
     rest = without(kept, changes.keys())
     more: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
     more["HostConfig"] |= _different(changes, shown)

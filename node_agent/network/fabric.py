@@ -197,7 +197,10 @@ class Fabric:
         return self._out
 
     def end(self, number: int) -> Here:
-        """Return this node's VXLAN endpoint as participant `number` of a connectivity test (see `network.probe`)."""
+        """Return this node's VXLAN address, port and MTU for the connectivity test of `pyswarm doctor --all`.
+
+        `number` tells the nodes of one test apart (see `network.probe`).
+        """
         return Here(number, self.node.addr, self._port, self.node.underlay_mtu)
 
     def refresh_mtu(self) -> bool:

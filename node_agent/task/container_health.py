@@ -1,4 +1,4 @@
-"""Runs a container's health checks, which act as its readiness and liveness probes, while the container runs."""
+"""Runs a container's health checks (Compose's `healthcheck`), which act as its readiness and liveness probes."""
 
 from __future__ import annotations
 
