@@ -47,7 +47,9 @@ async def send(url: str, notice: Notice | None) -> str:
     except TimeoutError:
         raise NotDelivered(f"no answer within {TIMEOUT:g} s") from None
     except OSError as error:
-        raise NotDelivered(f"the manager cannot start the process that sends notifications: {error}") from None
+        raise NotDelivered(
+            f"the manager cannot start the process that sends notifications: {error}"
+        ) from None
     if done.code:
         raise NotDelivered(done.errors.rpartition("\n")[2] or f"the sender ended with code {done.code}")
     answer = json.loads(done.output.splitlines()[-1])
