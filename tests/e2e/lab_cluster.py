@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -75,7 +76,9 @@ class LabCluster(Cluster):
         seen = Traces.look(str(self.directory))
         links = [link for link in seen.links if link.startswith(f"{self.name}-")]
         tables = [table for table in seen.tables if table.startswith(self.name)]
-        cgroups = [str(path) for path in Path("/sys/fs/cgroup").glob(f"**/{self.name}-*")]
+        # Unlike glob, os.walk skips a cgroup that another lab removes meanwhile.
+        groups = (path for path, _, _ in os.walk("/sys/fs/cgroup"))
+        cgroups = [path for path in groups if Path(path).name.startswith(f"{self.name}-")]
         files = [str(self.directory)] if self.directory.exists() else []
         return [*seen.processes, *seen.mounts, *links, *tables, *cgroups, *files]
 
