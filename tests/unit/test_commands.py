@@ -83,9 +83,9 @@ def archive(**members: bytes) -> bytes:
         ("image.fly", {}, "does not know the command 'image.fly'"),
         ("image.pull", "{", "arguments are not JSON"),
         ("image.pull", "[1]", "not a JSON object"),
-        ("image.pull", {}, "needs 'reference'"),
+        ("image.pull", {}, "needs the argument 'reference'"),
         ("image.build", {"context": "/x", "colour": "red"}, "unknown arguments colour"),
-        ("image.build", {}, "needs 'context'"),
+        ("image.build", {}, "needs the argument 'context'"),
     ],
 )
 async def test_an_invalid_command_gets_an_error_reply(
