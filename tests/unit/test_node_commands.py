@@ -31,7 +31,8 @@ REQUESTS = sorted(
         each
         for each in vars(node_commands).values()
         if inspect.isclass(each) and issubclass(each, NodeRequest) and "verb" in vars(each)
-    },
+    }
+    - {node_commands.BuildSubject},  # no command of its own, but the part of BuildImage that the leader reads
     key=lambda each: each.verb,
 )
 RELEASED = {
