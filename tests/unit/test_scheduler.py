@@ -10,8 +10,8 @@ import pytest
 
 from manager.scheduler.scheduler import (
     ASSIGNED_MESSAGE,
-    BESIDE_LOOK,
     CONFIRMED_MESSAGE,
+    NAMESPACE_OWNER_CHECK,
     REASON_REFRESH,
     Scheduler,
 )
@@ -517,7 +517,7 @@ def test_a_task_that_shares_a_namespace_is_placed_with_its_owner() -> None:
     rounds.put(donor, guest, *tasks_of(guest, 1))
     assert waiting(rounds, guest) == ["no suitable node (3 nodes: 3 not running donor)"]
     rounds.put(*running(donor, "b", 1))
-    rounds.advance(BESIDE_LOOK)
+    rounds.advance(NAMESPACE_OWNER_CHECK)
     assert rounds.per_node(guest) == {"b": 1}
 
 
