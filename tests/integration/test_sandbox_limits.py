@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import subprocess
 import tarfile
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -42,8 +43,8 @@ class EmptyNetwork:
         for path in (files / "hosts", files / "resolv.conf", namespace):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch()
-        process = await asyncio.create_subprocess_exec("unshare", f"--net={namespace}", "true")
-        assert await process.wait() == 0
+        # Blocking, so that a cancelled build cannot detach a namespace that is not mounted yet.
+        subprocess.run(["unshare", f"--net={namespace}", "true"], check=True)  # noqa: ASYNC221
 
     async def detach(self, task_id: str) -> None:
         mounts.unmount(self._paths.netns(task_id))
