@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import shutil
+import signal
 import sys
 from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -183,8 +184,9 @@ async def _execute(command: Sequence[str], job: str, say: Callable[[str], None])
             readers.create_task(_lines(process.stderr, errors.append))
         code = await process.wait()
     finally:
+        # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
         with contextlib.suppress(ProcessLookupError):
-            process.kill()
+            os.killpg(process.pid, signal.SIGKILL)
         await process.communicate()  # the pipes close when the sandbox's processes have exited
     return ("\n".join(errors) or "the build was killed") if code else ""
 
