@@ -165,18 +165,17 @@ class SandboxedBuilds:
 
 async def _execute(command: Sequence[str], job: str, say: Callable[[str], None]) -> str:
     """Run the sandbox with the job on its standard input. Return its error, or "" if it succeeded."""
-    process = await asyncio.create_subprocess_exec(
-        *command,
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        env=_ENVIRONMENT,
-        cwd="/",
-        start_new_session=True,
+    pipe = asyncio.subprocess.PIPE
+    starting = asyncio.ensure_future(
+        asyncio.create_subprocess_exec(
+            *command, stdin=pipe, stdout=pipe, stderr=pipe, env=_ENVIRONMENT, cwd="/", start_new_session=True
+        )
     )
-    assert process.stdin is not None and process.stdout is not None and process.stderr is not None
     errors: deque[str] = deque(maxlen=10)
     try:
+        # If the start itself were cancelled, asyncio would kill only the first process and then wait for the pipes.
+        process = await asyncio.shield(starting)
+        assert process.stdin is not None and process.stdout is not None and process.stderr is not None
         process.stdin.write(job.encode())
         process.stdin.close()
         async with asyncio.TaskGroup() as readers:
@@ -184,6 +183,7 @@ async def _execute(command: Sequence[str], job: str, say: Callable[[str], None])
             readers.create_task(_lines(process.stderr, errors.append))
         code = await process.wait()
     finally:
+        process = await starting
         # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
