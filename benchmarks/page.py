@@ -45,7 +45,7 @@ from pyswarm.objects import (
     TaskStatus,
 )
 from pyswarm.specs import ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
-from tests.e2e.browser import looking
+from tests.e2e.browser import open_web_ui
 from tests.unit.cli_manager import CliManager
 
 REPLICAS = 50
@@ -158,7 +158,7 @@ def look(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: floa
 def _looking(manager: CliManager) -> Generator[Page]:
     with (
         tempfile.TemporaryDirectory() as directory,
-        looking({"PYSWARM_RUN_DIR": str(manager.run_dir)}, Path(directory)) as page,
+        open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, Path(directory)) as page,
     ):
         page.locator(".tile").first.wait_for(state="attached", timeout=300_000)
         yield page

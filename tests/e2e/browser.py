@@ -28,7 +28,7 @@ BROWSERS = ("chromium", "google-chrome-stable")
 
 
 @contextmanager
-def looking(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
+def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
     """A browser that shows the web UI of the cluster that `environment` names. A JavaScript error or a violation of the
     content security policy fails the test."""
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)

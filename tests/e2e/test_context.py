@@ -21,7 +21,7 @@ from tests.e2e.cluster import Cluster, until
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 
-def far(home: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+def remote_cli(home: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run `pyswarm` as on a machine that is not a node, and has only its contexts."""
     environment = {
         **os.environ,
@@ -37,12 +37,12 @@ def test_a_context_reaches_the_cluster(shared: Cluster, tmp_path: Path) -> None:
     file = tmp_path / "laptop.pyswarmcontext"
     shared.cli("context", "export", "laptop", str(file))
     assert file.stat().st_mode & 0o777 == 0o600
-    imported = far(tmp_path / "home", "context", "import", "prod", str(file))
+    imported = remote_cli(tmp_path / "home", "context", "import", "prod", str(file))
     assert imported.returncode == 0, imported.stderr
-    listed = far(tmp_path / "home", "--context", "prod", "node", "ls", "-q")
+    listed = remote_cli(tmp_path / "home", "--context", "prod", "node", "ls", "-q")
     assert listed.stdout.split() == [shared.config.node_id], listed.stderr
-    far(tmp_path / "home", "context", "use", "prod")
-    assert far(tmp_path / "home", "node", "ls", "-q").stdout == listed.stdout
+    remote_cli(tmp_path / "home", "context", "use", "prod")
+    assert remote_cli(tmp_path / "home", "node", "ls", "-q").stdout == listed.stdout
 
 
 def test_a_foreign_certificate_is_refused(shared: Cluster, tmp_path: Path) -> None:
@@ -53,9 +53,9 @@ def test_a_foreign_certificate_is_refused(shared: Cluster, tmp_path: Path) -> No
         (tmp_path / f"{name}.pem").write_bytes(data)
     host = f"tcp://127.0.0.1:{shared.config.ports.api}"
     files = [f"--{name}={tmp_path / name}.pem" for name in ("ca", "cert", "key")]
-    created = far(tmp_path / "home", "context", "create", "bad", "--host", host, *files)
+    created = remote_cli(tmp_path / "home", "context", "create", "bad", "--host", host, *files)
     assert created.returncode == 0, created.stderr
-    refused = far(tmp_path / "home", "--context", "bad", "node", "ls")
+    refused = remote_cli(tmp_path / "home", "--context", "bad", "node", "ls")
     assert refused.returncode == 1
     assert shared.config.node_id not in refused.stdout
 
@@ -64,8 +64,8 @@ def context_of(cluster: Cluster, name: str, directory: Path) -> Path:
     """Return a home directory whose current context belongs to the given user."""
     file, home = directory / f"{name}.pyswarmcontext", directory / name
     cluster.cli("context", "export", name, str(file), "--user", name)
-    far(home, "context", "import", name, str(file))
-    far(home, "context", "use", name)
+    remote_cli(home, "context", "import", name, str(file))
+    remote_cli(home, "context", "use", name)
     return home
 
 
@@ -83,16 +83,16 @@ def test_an_operator_deploys_a_stack_of_their_own(shared: Cluster, tmp_path: Pat
     shared.cli("user", "create", "ann", "--role", "operator=people")
     home, file = context_of(shared, "ann", tmp_path), tmp_path / "compose.yml"
     file.write_text(STACK % '"data:/data"' + "volumes: {data: {}}\n")
-    deployed = far(home, "stack", "deploy", "-c", str(file), "people")
+    deployed = remote_cli(home, "stack", "deploy", "-c", str(file), "people")
     assert deployed.returncode == 0, deployed
-    assert "people_web" in far(home, "service", "ls").stdout
-    assert far(home, "exec", "people_web.1", "hostname").returncode == 0
-    other = far(home, "stack", "deploy", "-c", str(file), "others")
+    assert "people_web" in remote_cli(home, "service", "ls").stdout
+    assert remote_cli(home, "exec", "people_web.1", "hostname").returncode == 0
+    other = remote_cli(home, "stack", "deploy", "-c", str(file), "others")
     assert "may not deploy stack others" in other.stderr
     file.write_text(STACK % '"/:/host"')
-    taken = far(home, "stack", "deploy", "-c", str(file), "people")
+    taken = remote_cli(home, "stack", "deploy", "-c", str(file), "people")
     assert "needs more access to its node than ann may grant (bind /)" in taken.stderr, taken
-    removed = far(home, "stack", "rm", "people")
+    removed = remote_cli(home, "stack", "rm", "people")
     assert removed.returncode == 0, removed
     shared.cli("volume", "rm", "people_data")
     shared.cli("user", "rm", "ann")
@@ -102,9 +102,9 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     """This holds on another machine's command line and in the managers' web UI, until the user is removed."""
     shared.cli("user", "create", "eve", "--password-stdin", input="correct horse battery\n")
     home, file = context_of(shared, "eve", tmp_path), tmp_path / "eve.pyswarmcontext"
-    assert far(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
+    assert remote_cli(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
     for command in (("secret", "create", "s", str(file)), ("join-token", "worker"), ("user", "ls")):
-        refused = far(home, *command)
+        refused = remote_cli(home, *command)
         assert refused.returncode == 1 and "this requires the" in refused.stderr, (command, refused)
 
     # outside the ephemeral range, so no other connection takes it meanwhile
@@ -131,7 +131,7 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     assert "Secure" in entered.headers["Set-Cookie"] and cookie.startswith("__Host-")
     assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["person"]["name"] == "eve"
     assert shared.cli("user", "rm", "eve") == "eve\n"
-    assert "removed" in far(home, "node", "ls").stderr
+    assert "removed" in remote_cli(home, "node", "ls").stderr
     until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended", 15)
     shared.cli("swarm", "update", "--ui-addr", "")
     until(lambda: not page(), "nobody serves the page any more")

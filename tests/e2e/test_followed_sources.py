@@ -11,7 +11,7 @@ import pytest
 from node_agent.sandbox.jail import FIRST_ID
 from tests import git_server
 from tests.e2e.cluster import Cluster, busybox_context, until
-from tests.e2e.test_context import context_of, far
+from tests.e2e.test_context import context_of, remote_cli
 from tests.integration.image_lab import registry  # noqa: F401
 
 pytestmark = [
@@ -59,7 +59,7 @@ def test_the_repository_of_an_operator_is_built_in_their_sandbox(shared: Cluster
         repository.push(
             "First", {"Dockerfile": dockerfile, "compose.yml": "services: {web: {build: ., init: true}}"}
         )
-        deployed = far(home, "stack", "deploy", "--git", repository.url, "boxed")
+        deployed = remote_cli(home, "stack", "deploy", "--git", repository.url, "boxed")
     assert deployed.returncode == 0, deployed.stderr
     assert shared.cli("exec", "boxed_web.1", "cat", "/uid_map").split()[1] != "0"
     assert shared.cli("stack", "history", "--format", "{{.Author}}", "boxed").split() == ["ci"]

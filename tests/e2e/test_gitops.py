@@ -24,7 +24,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from tests import git_server, inbox
 from tests.e2e import gitops_page
-from tests.e2e.browser import looking, visit
+from tests.e2e.browser import open_web_ui, visit
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
 
@@ -124,7 +124,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         git_server.serving(swarm.directory / "shop", host) as repository,
         inbox.webhook(host) as deploys,
         inbox.webhook(host) as incidents,
-        looking(second.environment, swarm.directory) if FULL else nullcontext() as page,
+        open_web_ui(second.environment, swarm.directory) if FULL else nullcontext() as page,
     ):
 
         def reported(count: int) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from node_agent.sandbox.jail import FIRST_ID
 from tests.e2e.cluster import Cluster, busybox_context
-from tests.e2e.test_context import context_of, far
+from tests.e2e.test_context import context_of, remote_cli
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -27,7 +27,7 @@ def test_an_operator_builds_in_a_sandbox(shared: Cluster, tmp_path: Path) -> Non
     with socket.create_server(("127.0.0.1", 0)) as on_the_node:
         with (context / "Dockerfile").open("a") as file:
             file.write(STEPS.format(port=on_the_node.getsockname()[1]))
-        deployed = far(home, "stack", "deploy", "-c", str(context / "compose.yml"), "boxed")
+        deployed = remote_cli(home, "stack", "deploy", "-c", str(context / "compose.yml"), "boxed")
         assert deployed.returncode == 0, deployed.stderr
         on_the_node.setblocking(False)
         with pytest.raises(BlockingIOError):
@@ -40,14 +40,14 @@ def test_an_operator_builds_in_a_sandbox(shared: Cluster, tmp_path: Path) -> Non
     assert inside("stat", "-c", "%u:%g", "/bin/busybox", "/owned") == ["0:0", "100000:7"]
     assert inside("cat", "/loopback") == ["1"] and "default" in inside("cat", "/routes")
 
-    again = far(home, "build", "-t", "boxed-web", str(context))
+    again = remote_cli(home, "build", "-t", "boxed-web", str(context))
     assert again.returncode == 0 and "Using cache" in again.stdout + again.stderr, again
-    assert "may not build busybox" in far(home, "build", "-t", "busybox", str(context)).stderr
+    assert "may not build busybox" in remote_cli(home, "build", "-t", "busybox", str(context)).stderr
 
     with (context / "Dockerfile").open("w") as file:
         file.write('FROM scratch\nCOPY busybox /\nRUN ["/busybox", "false"]\n')
-    failed = far(home, "build", "-t", "boxed-web", str(context))
+    failed = remote_cli(home, "build", "-t", "boxed-web", str(context))
     assert failed.returncode == 1 and "exit status 1" in failed.stderr, failed
 
-    assert far(home, "stack", "rm", "boxed").returncode == 0
+    assert remote_cli(home, "stack", "rm", "boxed").returncode == 0
     shared.cli("user", "rm", "ci")

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.e2e.browser import looking
+from tests.e2e.browser import open_web_ui
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster, web_context
 
@@ -48,11 +48,11 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def page(cluster, tmp_path_factory):
-    with looking(cluster.environment, tmp_path_factory.mktemp("browser")) as page:
+    with open_web_ui(cluster.environment, tmp_path_factory.mktemp("browser")) as page:
         yield page
 
 
-def aside(work: Callable[[], object]) -> object:
+def in_thread(work: Callable[[], object]) -> object:
     """Run the function in another thread, because the browser's driver uses this thread's event loop."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(work).result()
@@ -86,7 +86,7 @@ def test_the_buttons_of_a_service_take_effect(cluster, page):
                 else None
             )
 
-        return aside(lambda: until(settled, f"four tasks of {image}"))
+        return in_thread(lambda: until(settled, f"four tasks of {image}"))
 
     cluster.cli("image", "tag", "web", "web:new")
     cluster.cli("service", "create", "-d", "--name", "spare", "--replicas", "0", "web")
@@ -99,7 +99,7 @@ def test_the_buttons_of_a_service_take_effect(cluster, page):
     press(page, "Restart", "Restart")
     runs("web:latest", but=third)
     press(page, "Stop", "Stop")
-    aside(lambda: cluster.wait_running("shop_web", 0))
+    in_thread(lambda: cluster.wait_running("shop_web", 0))
     press(page, "Start")
     runs("web:latest")
     visit(page, "/services/spare")
@@ -116,7 +116,7 @@ def test_the_buttons_of_a_node_take_effect(cluster, page):
         lambda: not cluster.cli("node", "ps", "-q", "-f", "desired-state=running", "w1"),
         "its tasks have gone",
     )
-    aside(lambda: cluster.wait_running("shop_web", 4))
+    in_thread(lambda: cluster.wait_running("shop_web", 4))
     press(page, "Activate")
     press(page, "Promote", "Promote")
     until(lambda: "Reachable" in cluster.cli("node", "ls", "-f", "name=w1"), "it is a manager")
@@ -136,7 +136,7 @@ def test_the_web_ui_follows_the_cluster_and_changes_it(cluster, page):
     page.get_by_label("Replicas").fill("2")
     page.keyboard.press("Enter")
     expect(page.get_by_text("2 of 2 running", exact=True)).to_be_visible()
-    aside(lambda: cluster.wait_running("shop_web", 2))
+    in_thread(lambda: cluster.wait_running("shop_web", 2))
 
     visit(page, "/")
     victim = cluster.lab.machines[-1]

@@ -12,7 +12,7 @@ from pyswarm.api import NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.objects import BrokenCommit, Channel, GitSettings, GitSource, Notice
 from pyswarm.transport.rpc import Peer
-from tests.e2e.browser import check, looking, visit
+from tests.e2e.browser import check, open_web_ui, visit
 from tests.unit.stack_releases import NODES, project, service, settled, swarm, write
 
 __all__ = ["project", "swarm"]
@@ -42,7 +42,7 @@ def test_a_stack_shows_its_repository_builds_and_channels_and_a_canary_is_promot
 
     swarm("network", "create", "--ingress", "ingress")
     swarm._call(lambda tx: [tx.put(each) for each in (SOURCE, *CHANNELS)])
-    with looking({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
         page.get_by_role("link", name="Stacks").click()
         channels = page.get_by_role("region", name="Notification channels")
         expect(channels.get_by_role("row")).to_have_count(4)

@@ -15,10 +15,10 @@ from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus, Volume, 
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
-from tests.e2e.browser import looking
+from tests.e2e.browser import open_web_ui
 from tests.e2e.cluster import until
-from tests.integration.made_up import NODES
-from tests.integration.test_page import _misses, visit
+from tests.integration.sample_cluster import NODES
+from tests.integration.test_web_ui import accessibility_violations, visit
 from tests.unit.cli_manager import CliManager
 
 ATLAS, BOREA, CYGNUS = NODES
@@ -98,7 +98,7 @@ def manager(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def page(manager, tmp_path_factory):
-    with looking({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
+    with open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
         yield page
 
 
@@ -109,7 +109,7 @@ def test_a_crash_loop_shows_its_duration_and_last_log_lines(page):
         re.compile(r"0 of 1 running, for [345]\d minutes")
     )
     expect(page.get_by_role("region", name="Tasks")).to_contain_text("failed, restarting in")
-    assert not _misses(page)
+    assert not accessibility_violations(page)
 
 
 def test_a_service_on_a_dead_node_is_started_from_a_copy(manager, page):

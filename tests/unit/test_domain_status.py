@@ -12,7 +12,7 @@ from pyswarm.transport import pki
 from tests.unit.certifying import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import NOW, OBJECTS, REPORT
-from tests.unit.test_people import ROOT, SHOP, cluster
+from tests.unit.test_rbac import ROOT, SHOP, cluster
 from tests.unit.test_rest_metrics import samples, value
 
 

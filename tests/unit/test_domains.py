@@ -24,7 +24,7 @@ from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, Route, SecretSp
 from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.test_assignments import Cell
-from tests.unit.test_people import ROOT, SHOP, cluster, of, service
+from tests.unit.test_rbac import ROOT, SHOP, cluster, of, service
 from tests.unit.test_rest_metrics import samples, value
 
 USERS = "secrets: {users: {content: 'ann:$$6$$salt$$hash'}, md5: {content: 'ann:$$apr1$$salt$$hash'}}\n"

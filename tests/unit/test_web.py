@@ -71,7 +71,7 @@ def _task(slot, state=TaskState.RUNNING, err=""):
 
 
 @asynccontextmanager
-async def looking(page):
+async def following_state(page):
     """Follow the state stream as a browser does. `await told(condition)` waits until the received state meets the
     condition."""
     async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
@@ -115,7 +115,7 @@ async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_e
 
 async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
     async with page_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
-        async with looking(page) as told:
+        async with following_state(page) as told:
             known = await told(lambda k: ("task", "t2") in k["objects"])
             assert known["last"]["snapshot"]
             assert known["status"]["service/s1"]["progress"]["running"] == 2
@@ -135,7 +135,7 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
 
 
 async def test_a_node_with_default_settings_still_has_a_spec(tmp_path):
-    async with page_over(tmp_path, replace(NODE, spec=NodeSpec())) as page, looking(page) as told:
+    async with page_over(tmp_path, replace(NODE, spec=NodeSpec())) as page, following_state(page) as told:
         known = await told(lambda k: ("node", "n1") in k["objects"])
         assert known["objects"]["node", "n1"]["spec"] == {}
         assert (await page("GET", "/api/objects/node/n1"))["spec"] == {}
@@ -143,7 +143,7 @@ async def test_a_node_with_default_settings_still_has_a_spec(tmp_path):
 
 async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
     async with page_over(tmp_path, NODE, WEB, _task(1)) as page:
-        async with looking(page) as first, looking(page) as second:
+        async with following_state(page) as first, following_state(page) as second:
             one = await first(lambda k: ("task", "t1") in k["objects"])
             two = await second(lambda k: ("task", "t1") in k["objects"])
             assert one["objects"] == two["objects"]
@@ -152,7 +152,7 @@ async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
 async def test_secret_values_are_never_sent(tmp_path):
     secret = Secret(id="x1", spec=SecretSpec(name="key", data=b"hunter2"))
     config = Config(id="c1", spec=ConfigSpec(name="site", data=b"listen 80;"))
-    async with page_over(tmp_path, secret, config) as page, looking(page) as told:
+    async with page_over(tmp_path, secret, config) as page, following_state(page) as told:
         known = await told(lambda k: ("secret", "x1") in k["objects"] and ("config", "c1") in k["objects"])
         assert "hunter2" not in str(known) and "listen" not in str(known)
         assert "hunter2" not in str(await page("GET", "/api/objects/secret/x1"))

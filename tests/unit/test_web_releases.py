@@ -1,4 +1,4 @@
-"""The web UI's server and a stack's revisions. `tests/integration/test_page_history.py` has the browser's side."""
+"""The web UI's server and a stack's revisions. `tests/integration/test_web_ui_history.py` has the browser's side."""
 
 from __future__ import annotations
 

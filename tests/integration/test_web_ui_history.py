@@ -6,7 +6,7 @@ import re
 
 from playwright.sync_api import expect
 
-from tests.e2e.browser import check, looking, visit
+from tests.e2e.browser import check, open_web_ui, visit
 from tests.unit.stack_releases import history, project, settled, specs, swarm
 
 __all__ = ["project", "swarm"]
@@ -37,7 +37,7 @@ def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
     deploy("COLOUR=red", "listen 80;\nroot /static;\n")
     first = specs(swarm)
     deploy("CRASH=1", "listen 81;\nroot /static;\n<script>alert(1)</script>\n", code=1)
-    with looking({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+    with open_web_ui({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
         visit(page, "/stacks/shop")
         page.get_by_role("link", name="History").click()
         revisions, changes = (

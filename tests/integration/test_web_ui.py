@@ -1,6 +1,6 @@
 """The web UI in a browser, over a sample cluster: accessibility, forms and buttons.
 
-`SCREENSHOT=docs/ui.png pytest tests/integration/test_page.py` updates the README's screenshot.
+`SCREENSHOT=docs/ui.png pytest tests/integration/test_web_ui.py` updates the README's screenshot.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from playwright.sync_api import Page, expect
 from cli.output.log_levels import level_of
 from pyswarm.api import MachineStats
 from pyswarm.objects import Service
-from tests.e2e.browser import HEIGHT, WIDTH, looking
-from tests.integration.made_up import CLUSTER, GIB, NODES
+from tests.e2e.browser import HEIGHT, WIDTH, open_web_ui
+from tests.integration.sample_cluster import CLUSTER, GIB, NODES
 from tests.unit.cli_manager import CliManager
 
 VIEWS = (
@@ -39,7 +39,7 @@ def manager(tmp_path_factory):
 @pytest.fixture(scope="module")
 def page(manager, tmp_path_factory):
     environment = {"PYSWARM_RUN_DIR": str(manager.run_dir)}
-    with looking(environment, tmp_path_factory.mktemp("browser")) as page:
+    with open_web_ui(environment, tmp_path_factory.mktemp("browser")) as page:
         yield page
 
 
@@ -49,7 +49,7 @@ def visit(page: Page, path: str) -> None:
     expect(page.locator("main section").first).to_be_attached()
 
 
-def _misses(page: Page) -> list[tuple[str, str, str]]:
+def accessibility_violations(page: Page) -> list[tuple[str, str, str]]:
     """Return the accessibility violations in the current view."""
     found = Axe().run(page).response["violations"]
     return [(each["id"], node["html"], node["failureSummary"]) for each in found for node in each["nodes"]]
@@ -80,7 +80,7 @@ def test_every_view_is_accessible(page):
     findings = []
     for path in VIEWS:
         visit(page, path)
-        findings += [(path, *found) for found in _misses(page)]
+        findings += [(path, *found) for found in accessibility_violations(page)]
         page.set_viewport_size({"width": 360, "height": 740})
         wide = page.locator("html").evaluate("html => html.scrollWidth")
         findings += [(path, "is wider than a telephone", wide)] if wide > 360 else []
@@ -88,7 +88,7 @@ def test_every_view_is_accessible(page):
     page.emulate_media(color_scheme="dark")
     for path in COLOURFUL:
         visit(page, path)
-        findings += [(path, "dark", *found) for found in _misses(page)]
+        findings += [(path, "dark", *found) for found in accessibility_violations(page)]
     page.emulate_media(color_scheme="light")
     assert not findings
 

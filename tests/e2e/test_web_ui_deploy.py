@@ -10,7 +10,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
-from tests.e2e.browser import PATIENCE, looking
+from tests.e2e.browser import PATIENCE, open_web_ui
 from tests.e2e.cluster import Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -31,7 +31,7 @@ COMPOSE = """services:
 
 def test_deploy_logs_shell_and_events_work_in_the_browser(shared, tmp_path):
     expect.set_options(timeout=PATIENCE)
-    with looking(shared.environment, tmp_path) as page:
+    with open_web_ui(shared.environment, tmp_path) as page:
         expect(page.get_by_role("link", name="Deploy")).to_be_visible()
         try:
             for work in (deploy, logs, shell, events):

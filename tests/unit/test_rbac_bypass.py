@@ -22,7 +22,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from tests.unit.leader import node, task
-from tests.unit.test_people import ROOT, SHOP, cluster, of, service
+from tests.unit.test_rbac import ROOT, SHOP, cluster, of, service
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import os
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.e2e.browser import looking
+from tests.e2e.browser import open_web_ui
 from tests.unit.certifying import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import OBJECTS, REPORT
@@ -16,7 +16,9 @@ from tests.unit.sample_domains import OBJECTS, REPORT
 def test_domains_show_their_certificates_traffic_and_problems(tmp_path_factory) -> None:
     with CliManager(tmp_path_factory.mktemp("manager"), objects=OBJECTS) as manager:
         manager.report_proxy(NODE, REPORT)
-        with looking({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
+        with open_web_ui(
+            {"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")
+        ) as page:
             problems = page.get_by_role("region", name="Problems")
             expect(problems).to_contain_text("<b>timeout</b>")
             problems.get_by_role("link", name="blog.example.com").click()
