@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-update bench-sizes bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-update bench-sizes bench-network bench-freeze bench-lab bench-load bench-web-ui bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 .PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
 .PHONY: bench-ingress test-ingress
 
@@ -167,8 +167,10 @@ bench-load: deps-dev .venv/installed-dev ## Check that five nodes under full CPU
 bench-releases: deps-dev .venv/installed-dev ## Measure the store and commands with 100 stacks of 10 revisions, and a rollback (as root)
 	$(BIN)/python -m benchmarks.releases $(ARGS)
 
-bench-page: .venv/installed-dev ## Measure the web UI's load time, updates and memory with 100 nodes and 5,000 tasks
-	$(BIN)/python benchmarks/page.py $(ARGS)
+bench-web-ui: .venv/installed-dev ## Measure the web UI's load time, updates and memory with 100 nodes and 5,000 tasks
+	$(BIN)/python benchmarks/web_ui.py $(ARGS)
+
+bench-page: bench-web-ui
 
 bench-docker: deps-dev .venv/installed-dev ## Time Docker's CLI against pyswarm and against dockerd (needs iptables; as root)
 	$(BIN)/python benchmarks/docker_clients.py $(ARGS)

@@ -24,7 +24,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, waited
 from node_agent.network import namespaces, netlink
 
-_TALK = Path(__file__).parent / "talk.py"
+_TALK = Path(__file__).parent / "network_traffic.py"
 
 
 def _inside(pid: int, *arguments: str) -> Sequence[str]:

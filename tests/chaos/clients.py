@@ -27,7 +27,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from tests.chaos.linear import NEVER, Operation
+from tests.chaos.linearizability import NEVER, Operation
 from tests.chaos.model import Action, Change, Create, Read, Remove
 from tests.e2e.cluster import SLEEPER
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from tests.chaos.linear import Model, Operation
+from tests.chaos.linearizability import Model, Operation
 
 Value = str
 

@@ -20,7 +20,7 @@ from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from tests.chaos import clocks, disks
 from tests.chaos.clients import IMAGE, NETWORK, VALUE, Names, Reader, Record, Writer, judge
 from tests.chaos.injector import Injector
-from tests.chaos.linear import check
+from tests.chaos.linearizability import check
 from tests.chaos.members import Members
 from tests.chaos.model import LINGERING, OBJECT
 from tests.chaos.plan import Kind, plan

@@ -23,7 +23,7 @@ from cli.machine.lab import Machine
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from tests import git_server, inbox
-from tests.e2e import gitops_page
+from tests.e2e import gitops_web_ui
 from tests.e2e.browser import open_web_ui, visit
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
@@ -148,7 +148,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             reported(3)
             if page:
                 visit(page, "/stacks/shop")
-                gitops_page.see_broken_commit(page, typo, "compose.yml:2")
+                gitops_web_ui.see_broken_commit(page, typo, "compose.yml:2")
             waiting = ("notification", "ls", "--format", "{{.Waiting}}")
             until(lambda: asked(second, *waiting) == "0\n0\n", "the deliveries are recorded")
 
@@ -167,7 +167,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             deploys.status = 200
             reported(4)
             if page:
-                gitops_page.see_broken_commit(page, unbuildable, "no compiler")
+                gitops_web_ui.see_broken_commit(page, unbuildable, "no compiler")
 
             repository.push("Crash", {**good, "compose.yml": compose("echo no database; exit 3", first)})
             reported(5)
@@ -179,7 +179,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
                 ) as gate:  # the build waits until its connection is closed
                     step = f"RUN echo compiling; nc {host} {gate.getsockname()[1]}\n"
                     repository.push("Fix", {**fix, "Dockerfile": dockerfile + step})
-                    gitops_page.watch_build(page, repository.url)
+                    gitops_web_ui.watch_build(page, repository.url)
                     gate.accept()[0].close()
             else:
                 repository.push("Fix", fix)
@@ -187,8 +187,8 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             assert fetch(address, 30, "/") == "v5 key5 motd5"
 
             if page:
-                gitops_page.read_history(page)
-                gitops_page.roll_back(page)
+                gitops_web_ui.read_history(page)
+                gitops_web_ui.roll_back(page)
             else:
                 second.pyswarm("stack", "rollback", "shop", "2")
             assert fetch(address, 30, "/") == "v1 key1 motd1"

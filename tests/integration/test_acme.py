@@ -30,7 +30,7 @@ from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore
 from tests.pebble import Pebble, pebble
-from tests.unit.certifying import Certifying, certifying, cluster, secret, site
+from tests.unit.certificate_leader import Certifying, certifying, cluster, secret, site
 from tests.unit.leader import SEAL
 
 pytestmark = pytest.mark.root

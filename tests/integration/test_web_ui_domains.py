@@ -8,7 +8,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
 from tests.e2e.browser import open_web_ui
-from tests.unit.certifying import NODE
+from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import OBJECTS, REPORT
 

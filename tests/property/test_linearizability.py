@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.chaos.linear import NEVER, Operation, check
+from tests.chaos.linearizability import NEVER, Operation, check
 from tests.chaos.model import OBJECT, Action, Change, Create, Read, Remove, effect, step
 
 VALUES = ("a", "b")

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from pyswarm.objects import Node
 from tests.sim import clock
 from tests.sim.cluster import SimCluster
-from tests.sim.endure import check_possible, endure
 from tests.sim.faults import STEPS
 from tests.sim.invariants import Violated, check_converged
+from tests.sim.liveness import check_possible, endure
 
 STEPS_PER_HISTORY = 25
 PATIENCE = 900.0

@@ -10,7 +10,7 @@ from pyswarm.objects import Certificate, CertificateSource, Cluster, ProxyReport
 from pyswarm.specs import Route
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from tests.unit.certifying import NODE, site
+from tests.unit.certificate_leader import NODE, site
 from tests.unit.leader import task
 
 NOW = time.time()

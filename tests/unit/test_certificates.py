@@ -26,7 +26,7 @@ from pyswarm.status.domains import problem
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore
-from tests.unit.certifying import NODE, certifying, cluster, secret, site
+from tests.unit.certificate_leader import NODE, certifying, cluster, secret, site
 from tests.unit.leader import SEAL
 from tests.unit.rounds import NOW, Rounds
 

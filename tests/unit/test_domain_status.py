@@ -9,7 +9,7 @@ from pyswarm.api import Empty, InfoResponse, ListRequest, RenewCertificateReques
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Certificate, Grant
 from pyswarm.transport import pki
-from tests.unit.certifying import NODE
+from tests.unit.certificate_leader import NODE
 from tests.unit.cli_manager import CliManager
 from tests.unit.sample_domains import NOW, OBJECTS, REPORT
 from tests.unit.test_rbac import ROOT, SHOP, cluster

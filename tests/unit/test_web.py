@@ -37,7 +37,7 @@ from pyswarm.status.up_to_date import Known
 from tests.unit.test_cli_convergence import assess
 from tests.unit.test_cli_convergence import service as slot_service
 from tests.unit.test_cli_convergence import task as slot_task
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 from web import state
 
 NODE = Node(

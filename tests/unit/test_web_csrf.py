@@ -7,7 +7,7 @@ import re
 import pytest
 from aiohttp import WSServerHandshakeError
 
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 from web import csrf
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from pyswarm.objects import Node, NodeState, NodeStatus, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 from web import deploying
 
 NODE = Node(id="n1", spec=NodeSpec(), status=NodeStatus(state=NodeState.READY))

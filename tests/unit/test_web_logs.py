@@ -11,7 +11,7 @@ import pytest
 from pyswarm.api import LogMessage
 from pyswarm.objects import Node, NodeDescription, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
-from tests.unit.web_page import Page, page_over
+from tests.unit.web_client import Page, page_over
 from web import logs
 
 SECOND = 1_790_000_000

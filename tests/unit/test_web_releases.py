@@ -6,7 +6,7 @@ import asyncio
 
 from pyswarm.objects import GitSource
 from tests.unit.stack_releases import NODES, pinned, project, service, specs, write
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 
 __all__ = ["project"]
 

@@ -9,7 +9,7 @@ from aiohttp import WSMsgType
 
 from pyswarm.objects import Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 from web import terminal
 
 OBJECTS = (

@@ -28,7 +28,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from tests.unit.web_page import page_over
+from tests.unit.web_client import page_over
 from web.event_text import EventFormatter
 
 WEB = Service(

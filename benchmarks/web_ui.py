@@ -1,6 +1,6 @@
 """Measure the web UI's server on a large cluster: the cost of the first view, and the delay of updates.
 
-    python benchmarks/page.py [--nodes 100] [--tasks 5000] [--changes 3600] [--minutes 60]
+    python benchmarks/web_ui.py [--nodes 100] [--tasks 5000] [--changes 3600] [--minutes 60]
 
 The manager is in memory and its nodes are simulated, but `pyswarm ui` is the real process. It is first queried as a
 browser would query it, and then by Chromium, which also receives an hour's worth of changes, either compressed into a

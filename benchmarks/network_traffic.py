@@ -1,6 +1,7 @@
 """The client and server for `network_speed`. They run in the network namespaces of pyswarm's or Swarm's containers.
 
-`talk.py serve` runs until its input ends. `talk.py call ADDRESS SECONDS NAME` prints its results as JSON.
+`network_traffic.py serve` runs until its input ends.
+`network_traffic.py call ADDRESS SECONDS NAME` prints its results as JSON.
 """
 
 from __future__ import annotations
