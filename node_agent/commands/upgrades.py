@@ -95,9 +95,8 @@ class Upgrades:
             patience=patience,
         )
         prepare(self._directory, job)
-        command = [sys.executable, "-I", str(self._directory / "program.pyz"), str(self._directory)]
-        if self._config.service_manager == "systemd":
-            command = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command]
+        systemd = self._config.service_manager == "systemd"
+        command = installing.installer_command(sys.executable, self._directory, systemd=systemd)
         with (self._directory / "log").open("ab") as log:
             self._worker = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, cwd="/"

@@ -15,9 +15,10 @@ import subprocess
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 
-from node_agent.self_update.installing import Job
+from node_agent.self_update.installing import Job, installer_command
 from pyswarm.host.supervisor import holder
 
 
@@ -65,19 +66,17 @@ def _proc_strings(pid: int, name: str) -> Sequence[str]:
 def main() -> None:
     agent = agent_of(os.getpid())
     directory = agent.seen(f"{agent.state}/program")
-    command = [agent.command[0], "-I", f"{agent.state}/program/program.pyz", f"{agent.state}/program"]
+    installer = partial(installer_command, agent.command[0], Path(agent.state) / "program")
     if sys.argv[1] == "check":
         _write_job(agent, directory)
-        raise SystemExit(_run(agent, [*command, "check"]))
+        raise SystemExit(_run(agent, [*installer(systemd=False), "check"]))
     if agent.seen("/run/systemd/system").is_dir():
         # Wait until systemd has started the unit: systemd-run itself is killed when this container exits.
-        raise SystemExit(
-            _run(agent, ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command])
-        )
+        raise SystemExit(_run(agent, installer(systemd=True)))
     _join_groups(agent)
     with (directory / "log").open("ab") as log:
         subprocess.Popen(
-            _in_namespaces(agent, command),
+            _in_namespaces(agent, installer(systemd=False)),
             env=agent.environment,
             stdin=subprocess.DEVNULL,
             stdout=log,

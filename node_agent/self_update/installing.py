@@ -86,6 +86,12 @@ def note(directory: Path, phase: Phase, text: str = "") -> None:
     new.replace(directory / "progress.json")
 
 
+def installer_command(python: str, directory: Path, *, systemd: bool) -> list[str]:
+    """Return the command that runs the installer. Under systemd it gets its own unit, to outlive the agent's."""
+    unit = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade"] if systemd else []
+    return [*unit, python, "-I", str(directory / "program.pyz"), str(directory)]
+
+
 def read_job(directory: Path) -> Job:
     raw = json.loads((directory / "job.json").read_text())
     return Job(raw["state"], raw["run"], tuple(raw["packages"]), raw["patience"])
