@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 
 from pyswarm.concurrency import both
+from pyswarm.host.subprocesses import spawn
 
 KEPT_ERRORS = 4096
 """The number of bytes kept from the end of a subprocess's standard error."""
@@ -37,30 +35,16 @@ async def run(
     """Run the command and wait for it to exit. Raises TimeoutError after `timeout`, or TooMuchOutput if it writes more
     than `most` bytes. In both cases, and when the caller is cancelled, the process and its children are killed. The
     process is also killed if the manager dies."""
-    process = await asyncio.create_subprocess_exec(
-        *("setpriv", "--pdeathsig", "KILL", *command),
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        env=environment,
-        start_new_session=True,
-        umask=0o022,
-    )
-    assert process.stdin is not None and process.stdout is not None and process.stderr is not None
-    try:
-        async with asyncio.timeout(timeout):
-            process.stdin.write(input)
-            process.stdin.close()
-            output, errors = await both(_all(process.stdout, most), _end(process.stderr))
-            return Finished(await process.wait(), output, errors.decode(errors="replace").strip())
-    except BaseException:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        await both(
-            _end(process.stdout), _end(process.stderr)
-        )  # `wait` returns only once the pipes are closed
-        await process.wait()
-        raise
+    command = ("setpriv", "--pdeathsig", "KILL", *command)
+    async with (
+        spawn(*command, stdin=asyncio.subprocess.PIPE, env=environment, umask=0o022, group=True) as process,
+        asyncio.timeout(timeout),
+    ):
+        assert process.stdin is not None and process.stdout is not None and process.stderr is not None
+        process.stdin.write(input)
+        process.stdin.close()
+        output, errors = await both(_all(process.stdout, most), _end(process.stderr))
+        return Finished(await process.wait(), output, errors.decode(errors="replace").strip())
 
 
 async def _all(stream: asyncio.StreamReader, most: int) -> bytes:

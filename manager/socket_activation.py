@@ -10,7 +10,9 @@ import logging
 import socket
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+
+from pyswarm.concurrency import within
+from pyswarm.host.subprocesses import spawn
 
 log = logging.getLogger(__name__)
 
@@ -53,20 +55,16 @@ async def _wait_for_client(sockets: Mapping[str, socket.socket]) -> None:
 
 async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, int]) -> int:
     """Run the server and return its exit code. It is killed if the manager dies."""
-    process = await asyncio.create_subprocess_exec(
+    async with spawn(
         *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", module, *arguments),
         *(f"{kind}={descriptor}" for kind, descriptor in descriptors.items()),
-        stdin=asyncio.subprocess.DEVNULL,
+        stdout=None,
+        stderr=None,
         pass_fds=list(descriptors.values()),
-    )
-    try:
-        return await process.wait()
-    finally:
-        if process.returncode is None:
-            process.terminate()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(STOP_TIMEOUT):
-                    await process.wait()
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
+    ) as process:
+        try:
+            return await process.wait()
+        finally:
+            if process.returncode is None:
+                process.terminate()
+                await within(STOP_TIMEOUT, process.wait())

@@ -16,9 +16,10 @@ from collections.abc import (
     Hashable,
 )
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from typing import Any, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
 from pyswarm.errors import PyswarmError
+from pyswarm.moved import moved_names
 
 log = logging.getLogger(__name__)
 
@@ -164,17 +165,6 @@ class SingleFlight(Generic[K, A]):
         await end(*self._flying.values())
 
 
-@asynccontextmanager
-async def ending(process: asyncio.subprocess.Process) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """Make sure that a subprocess has exited when the block ends, killing it if necessary."""
-    try:
-        yield process
-    finally:
-        if process.returncode is None:
-            process.kill()
-        await process.wait()
-
-
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
     """Run two awaitables concurrently and return both results. If one fails, the other is cancelled and awaited."""
     async with run_concurrently(first, second) as futures:
@@ -277,3 +267,5 @@ async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
 # Aliases for the names that earlier releases used.
 beside = run_concurrently
 apart = run_isolated
+if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
+    __getattr__ = moved_names(__name__)

@@ -108,6 +108,7 @@ MOVED_NAMES: Mapping[tuple[str, str], str] = {
         ("pyswarm.remote.volumes", name): "pyswarm.remote.volume_deletion"
         for name in ("mounted", "prune", "refuse_away", "remove_copies", "remove_volume")
     },
+    ("pyswarm.concurrency", "ending"): "pyswarm.host.subprocesses",
     ("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date",
 }
 """(old module, name) -> new module, for a name whose old module cannot import the new one without a cycle."""

@@ -12,8 +12,8 @@ from dataclasses import replace
 
 from compose.convert import StackSpecs
 from compose.plan import StackPlan, StackState, Versions, plan_stack
-from pyswarm.concurrency import ending
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.host.subprocesses import spawn
 
 _TURN = asyncio.Lock()
 
@@ -21,11 +21,8 @@ _TURN = asyncio.Lock()
 async def plan(desired: StackSpecs, current: StackState, prune: bool, versions: Versions) -> StackPlan:
     """Run `plan_stack` in a subprocess, one at a time."""
     given = pickle.dumps((replace(desired, warnings=(), builds=()), current, prune, versions))
-    command, pipe = (sys.executable, "-P", "-m", __name__), asyncio.subprocess.PIPE
-    async with (
-        _TURN,
-        ending(await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe)) as process,
-    ):
+    command = (sys.executable, "-P", "-m", __name__)
+    async with _TURN, spawn(*command, stdin=asyncio.subprocess.PIPE, stderr=None) as process:
         answer, _ = await process.communicate(given)
     if process.returncode:
         raise Unavailable(f"the process that computes the preview exited with code {process.returncode}")

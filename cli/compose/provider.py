@@ -10,7 +10,6 @@ the command.
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import shutil
@@ -21,7 +20,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 from cli.compose.files import settings
 from cli.compose.session import report_step
+from pyswarm.concurrency import within
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.host.subprocesses import spawn
 from pyswarm.specs import with_container
 
 if TYPE_CHECKING:
@@ -36,6 +37,8 @@ PLUGIN_DIRECTORIES = (
     "/usr/lib/docker/cli-plugins",
     "/usr/libexec/docker/cli-plugins",
 )
+STOP_TIMEOUT = 10.0
+"""Seconds between SIGTERM and SIGKILL for a provider that is interrupted."""
 LONGEST_LINE = 1 << 20
 """Maximum size of one message, in bytes."""
 
@@ -125,25 +128,20 @@ async def _call(project: Project, name: str, provider: Provider, command: str) -
     if missing:
         raise Invalid(f"services.{name}.provider.options: {provider.type} requires {', '.join(missing)}")
     argv = arguments(project.name, name, provider, command, metadata)
-    process = await asyncio.create_subprocess_exec(
-        path,
-        *argv,
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        env={**os.environ, **project.environment},
-        cwd=project.directory,
-        limit=LONGEST_LINE,
-    )
-    assert process.stdout is not None
+    environment = {**os.environ, **project.environment}
     found: dict[str, str] = {}
-    try:
-        while line := await process.stdout.readline():
-            _handle_message(name, provider.type, line, found)
-        code = await process.wait()
-    finally:
-        if process.returncode is None:
-            process.terminate()
-            await process.wait()
+    async with spawn(
+        path, *argv, stderr=None, env=environment, cwd=project.directory, limit=LONGEST_LINE
+    ) as process:
+        assert process.stdout is not None
+        try:
+            while line := await process.stdout.readline():
+                _handle_message(name, provider.type, line, found)
+            code = await process.wait()
+        finally:
+            if process.returncode is None:
+                process.terminate()
+                await within(STOP_TIMEOUT, process.communicate())
     if code:
         raise ProviderFailed(f"service {name}: provider {provider.type} exited with code {code}")
     return found
@@ -186,16 +184,8 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
 
 async def _metadata(path: str, project: Project) -> bytes:
     """Return the output of the program's `metadata` command, or nothing if it does not support it."""
-    process = await asyncio.create_subprocess_exec(
-        path,
-        "compose",
-        "metadata",
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.DEVNULL,
-        cwd=project.directory,
-    )
-    out, _ = await process.communicate()
+    async with spawn(path, "compose", "metadata", cwd=project.directory) as process:
+        out, _ = await process.communicate()
     return out if process.returncode == 0 else b""
 
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
-import signal
 import socket
 from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Literal
 
@@ -17,6 +15,7 @@ from manager.controller import Controller
 from manager.proxy_nodes import proxy_nodes
 from manager.state import View
 from pyswarm.concurrency import within
+from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import ProxyReport, Reason
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
@@ -139,28 +138,16 @@ async def _run(command: str, *arguments: str) -> None:
     def failure(detail: str) -> AttemptFailed:
         return AttemptFailed(reason(Code.DNS_COMMAND_FAILED, command=command, detail=one_line(detail)))
 
-    pipes = asyncio.subprocess
     try:
-        process = await asyncio.create_subprocess_exec(
-            command,
-            *arguments,
-            stdin=pipes.DEVNULL,
-            stdout=pipes.DEVNULL,
-            stderr=pipes.PIPE,
-            start_new_session=True,
-        )
-    except OSError as error:
-        raise failure(error.strerror or str(error)) from None
-    try:
-        async with asyncio.timeout(DNS_COMMAND_TIMEOUT):
+        async with (
+            asyncio.timeout(DNS_COMMAND_TIMEOUT),
+            spawn(command, *arguments, stdout=asyncio.subprocess.DEVNULL, group=True) as process,
+        ):
             _, output = await process.communicate()
     except TimeoutError:
         raise failure(f"it did not finish in {DNS_COMMAND_TIMEOUT:.0f} s") from None
-    finally:
-        if process.returncode is None:
-            with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+    except OSError as error:
+        raise failure(error.strerror or str(error)) from None
     if process.returncode:
         last = output.decode(errors="replace").strip().splitlines()[-1:]
         raise failure(": ".join((f"exit code {process.returncode}", *last)))

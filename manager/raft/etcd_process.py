@@ -28,6 +28,7 @@ from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import write_private
+from pyswarm.host.subprocesses import spawn
 from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
 
@@ -55,10 +56,8 @@ async def find_etcd() -> tuple[str, Version]:
         raise MissingProgram("etcd", "etcd-server", "the managers store the cluster's state in etcd")
     if shutil.which("setpriv") is None:
         raise MissingProgram("setpriv", "util-linux", "setpriv makes etcd exit together with the manager")
-    process = await asyncio.create_subprocess_exec(
-        path, "--version", stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
-    )
-    output, _ = await process.communicate()
+    async with spawn(path, "--version", stderr=asyncio.subprocess.STDOUT) as process:
+        output, _ = await process.communicate()
     version = parse_version(output.decode(errors="replace"))
     check_version(version)
     return path, version
@@ -271,7 +270,7 @@ class EtcdProcess:
         output = os.open(self.config.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         try:
             self._log_start = os.fstat(output).st_size
-            self._process = await asyncio.create_subprocess_exec(
+            self._process = await asyncio.create_subprocess_exec(  # noqa: TID251 - `stop` ends it
                 *("setpriv", "--pdeathsig", "KILL", path, *flags),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=output,

@@ -17,8 +17,9 @@ from node_agent.archive import archive_helper
 from node_agent.archive.container_rootfs import ContainerFiles, Place, Target
 from node_agent.runtime import users
 from node_agent.storage.mounts import open_in_root
-from pyswarm.concurrency import ending, filled
+from pyswarm.concurrency import filled
 from pyswarm.errors import Conflict, Invalid, named
+from pyswarm.host.subprocesses import spawn
 
 CHUNK = 512 * 1024
 _PROGRAM = (
@@ -179,13 +180,11 @@ async def _running(
     output: int | socket.socket = asyncio.subprocess.PIPE,
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
     packages = str(Path(archive_helper.__file__).resolve().parents[2])
-    process = await asyncio.create_subprocess_exec(
+    async with spawn(
         *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *arguments),
         stdin=input if isinstance(input, int) else input.fileno(),
         stdout=output if isinstance(output, int) else output.fileno(),
-        stderr=asyncio.subprocess.PIPE,
-    )
-    async with ending(process):
+    ) as process:
         yield process
 
 

@@ -16,7 +16,9 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from node_agent.interfaces import Paths
+from pyswarm.concurrency import both, within
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
+from pyswarm.host.subprocesses import spawn
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
 
@@ -120,28 +122,22 @@ class Buildah:
         Standard error goes to `complain`, or else to `progress`. With `bars` it includes the number of bytes copied."""
         environment = environment or self.prepare()
         with closing(_Terminal()) if bars else nullcontext() as terminal:
-            process = await asyncio.create_subprocess_exec(
+            async with spawn(
                 *self._argv(command, arguments),
-                stdin=asyncio.subprocess.DEVNULL,
-                stdout=asyncio.subprocess.PIPE,
                 stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
                 env=environment,
-            )
-            assert process.stdout is not None
-            try:
-                errors = await terminal.output() if terminal is not None else process.stderr
-                assert errors is not None
-                told = complain or progress
-                told = _only_changes(told) if bars and told is not None else told
-                output, complaints = await asyncio.gather(
-                    _lines(process.stdout, progress), _lines(errors, told)
-                )
-                code = await process.wait()
-            except BaseException:
-                await _stop(process)
-                raise
+            ) as process:
+                try:
+                    errors = await terminal.output() if terminal is not None else process.stderr
+                    assert process.stdout is not None and errors is not None
+                    report = complain or progress
+                    report = _only_changes(report) if bars and report is not None else report
+                    output, error_lines = await both(_lines(process.stdout, progress), _lines(errors, report))
+                    code = await process.wait()
+                finally:
+                    await _stop_steps(process)
         if code != 0:
-            raise _failure(command, code, complaints)
+            raise _failure(command, code, error_lines)
         return "\n".join(output)
 
     async def make_image(self, command: str, *arguments: str) -> str:
@@ -150,16 +146,10 @@ class Buildah:
         return output.strip().splitlines()[-1].removeprefix("sha256:")
 
 
-async def _stop(process: asyncio.subprocess.Process) -> None:
-    """Stop buildah. A running step would outlive it, so the step is killed first; buildah then cleans up and exits."""
-    try:
-        if process.returncode is None and _kill_steps(process.pid):
-            with suppress(TimeoutError):
-                await asyncio.wait_for(process.wait(), _STOP_TIMEOUT)
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-    await process.wait()
+async def _stop_steps(process: asyncio.subprocess.Process) -> None:
+    """Kill the build's running step, which would outlive buildah, and give buildah time to clean up and exit."""
+    if process.returncode is None and _kill_steps(process.pid):
+        await within(_STOP_TIMEOUT, process.wait())
 
 
 def _kill_steps(pid: int) -> bool:
@@ -212,14 +202,14 @@ def _only_changes(progress: Progress) -> Progress:
     """Filter progress bars, which are redrawn constantly, so that only changed ones are passed on."""
     last: dict[tuple[str, ...], str] = {}
 
-    def tell(line: str) -> None:
+    def report(line: str) -> None:
         line = _CONTROL.sub("", line).rstrip()
         blob = tuple(line.split()[:3])
         if line and last.get(blob) != line:
             last[blob] = line
             progress(line)
 
-    return tell
+    return report
 
 
 async def _lines(stream: asyncio.StreamReader, progress: Progress | None) -> Sequence[str]:
@@ -245,13 +235,13 @@ def _readable(line: str) -> str:
     return f"{match.group(1)}: {match.group(2)}" if match else line
 
 
-def _failure(command: str, code: int, complaints: Sequence[str]) -> PyswarmError:
+def _failure(command: str, code: int, error_lines: Sequence[str]) -> PyswarmError:
     """Return the error for a failed command, with buildah's output from its last `Error:` on."""
     if code < 0:
         return Fatal(f"buildah {command} was killed by signal {-code}")
-    start = max((n for n, line in enumerate(complaints) if line.startswith(_ERROR)), default=None)
-    told = complaints[start:] if start is not None else [line for line in complaints if line][-3:]
-    text = " ".join(line.strip().removeprefix(_ERROR) for line in told if line.strip())
+    start = max((n for n, line in enumerate(error_lines) if line.startswith(_ERROR)), default=None)
+    message = error_lines[start:] if start is not None else [line for line in error_lines if line][-3:]
+    text = " ".join(line.strip().removeprefix(_ERROR) for line in message if line.strip())
     text = re.sub(r"^1 error occurred:\s*\* ", "", text)
     text = re.sub(r"^initializing source \S+: ", "", text)
     text = text.replace("while running runtime: ", "")

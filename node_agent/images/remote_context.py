@@ -8,12 +8,12 @@ import shutil
 import tarfile
 import urllib.request
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import partial
 from http.client import HTTPException
 from pathlib import Path
 
 from pyswarm.errors import Invalid, MissingProgram, Unavailable
+from pyswarm.host.subprocesses import spawn
 from pyswarm.host.unpacking import unpack
 from pyswarm.images.access import RegistryAccess
 from pyswarm.images.registry_http import proxy_handler
@@ -93,22 +93,9 @@ async def _git(directory: Path, access: RegistryAccess, *arguments: str) -> None
     program = shutil.which("git")
     if program is None:
         raise MissingProgram("git", "git", "it fetches this build's context")
-    process = await asyncio.create_subprocess_exec(
-        program,
-        *arguments,
-        cwd=directory,
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.DEVNULL,
-        stderr=asyncio.subprocess.PIPE,
-        env={**os.environ, **access.environment(), "GIT_TERMINAL_PROMPT": "0"},
-        umask=0o022,
-    )
-    try:
+    environment = {**os.environ, **access.environment(), "GIT_TERMINAL_PROMPT": "0"}
+    async with spawn(program, *arguments, cwd=directory, env=environment, umask=0o022, group=True) as process:
         _, errors = await process.communicate()
-    finally:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
     if process.returncode:
         raise Invalid(
             f"cannot fetch the build context: git {arguments[0]}: {errors.decode(errors='replace').strip()}"

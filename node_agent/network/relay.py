@@ -14,11 +14,13 @@ import socket
 import sys
 from collections import deque
 from collections.abc import Mapping
+from contextlib import AsyncExitStack
 from typing import cast
 
 from node_agent.network.tcp_proxy import SERVING, Carrier, Target, send_port
 from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
+from pyswarm.host.subprocesses import spawn
 
 _log = logging.getLogger(__name__)
 
@@ -147,13 +149,15 @@ class Relay:
         """Run the helper process, which accepts new connections until it exits after being idle."""
         assert self._carrier is not None, "the agent's TCP proxy exists"
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with ours, theirs:
+        async with AsyncExitStack() as stack:
+            stack.enter_context(ours)
+            stack.enter_context(theirs)
+            command = ("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "node_agent.network.tcp_proxy")
             try:
-                process = await asyncio.create_subprocess_exec(
-                    *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "node_agent.network.tcp_proxy"),
-                    str(theirs.fileno()),
-                    stdin=asyncio.subprocess.DEVNULL,
-                    pass_fds=[theirs.fileno()],
+                process = await stack.enter_async_context(
+                    spawn(
+                        *command, str(theirs.fileno()), stdout=None, stderr=None, pass_fds=[theirs.fileno()]
+                    )
                 )
             except OSError as exc:
                 _log.warning(
@@ -168,9 +172,6 @@ class Relay:
                 self.helper = None
                 self._carrier.pause(False)
                 self._recent.clear()
-                if process.returncode is None:
-                    process.kill()
-                    await process.wait()
 
     async def _hand_over(self, helper: socket.socket) -> None:
         """Send the listening sockets to the helper process once it is ready."""

@@ -7,7 +7,6 @@ import contextlib
 import json
 import os
 import shutil
-import signal
 import sys
 from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -27,6 +26,7 @@ from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
+from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
@@ -165,16 +165,11 @@ class SandboxedBuilds:
 
 async def _execute(command: Sequence[str], job: str, say: Callable[[str], None]) -> str:
     """Run the sandbox with the job on its standard input. Return its error, or "" if it succeeded."""
-    pipe = asyncio.subprocess.PIPE
-    starting = asyncio.ensure_future(
-        asyncio.create_subprocess_exec(
-            *command, stdin=pipe, stdout=pipe, stderr=pipe, env=_ENVIRONMENT, cwd="/", start_new_session=True
-        )
-    )
     errors: deque[str] = deque(maxlen=10)
-    try:
-        # If the start itself were cancelled, asyncio would kill only the first process and then wait for the pipes.
-        process = await asyncio.shield(starting)
+    # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
+    async with spawn(
+        *command, stdin=asyncio.subprocess.PIPE, env=_ENVIRONMENT, cwd="/", group=True
+    ) as process:
         assert process.stdin is not None and process.stdout is not None and process.stderr is not None
         process.stdin.write(job.encode())
         process.stdin.close()
@@ -182,12 +177,6 @@ async def _execute(command: Sequence[str], job: str, say: Callable[[str], None])
             readers.create_task(_lines(process.stdout, say))
             readers.create_task(_lines(process.stderr, errors.append))
         code = await process.wait()
-    finally:
-        process = await starting
-        # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        await process.communicate()  # the pipes close when the sandbox's processes have exited
     return ("\n".join(errors) or "the build was killed") if code else ""
 
 

@@ -21,6 +21,7 @@ from node_agent.worker import Worker
 from pyswarm.api import node_commands
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
+from pyswarm.host.subprocesses import spawn
 from pyswarm.transport.message import own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
@@ -107,11 +108,8 @@ class Containers:
             words = shlex.split(arguments)
         except ValueError as error:
             raise Invalid(f"ps: {error}") from None
-        pipe = asyncio.subprocess.PIPE
-        process = await asyncio.create_subprocess_exec(
-            program, *words, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
-        )
-        output, errors = await process.communicate()
+        async with spawn(program, *words) as process:
+            output, errors = await process.communicate()
         if process.returncode:
             raise Invalid(f"ps: {errors.decode(errors='replace').strip()}")
         return table(output.decode(errors="replace"), self._runtime.processes(task))

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from pyswarm.clock import Clock, rfc3339
-from pyswarm.concurrency import Background, ending
+from pyswarm.concurrency import Background
+from pyswarm.host.subprocesses import spawn
 from pyswarm.objects import Task
 
 SIZE_TIME = 1.0
@@ -117,18 +118,8 @@ class VolumeCopies:
     async def _measure_one(self, name: str) -> None:
         """Measure a volume with `du`. Walking a large tree in this process would stall the agent."""
         try:
-            process = await asyncio.create_subprocess_exec(
-                *(
-                    "du",
-                    "--summarize",
-                    "--one-file-system",
-                    "--block-size=1",
-                    str(self._root / name / "_data"),
-                ),
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.DEVNULL,
-            )
-            async with ending(process):
+            path = str(self._root / name / "_data")
+            async with spawn("du", "--summarize", "--one-file-system", "--block-size=1", path) as process:
                 output, _ = await process.communicate()
             if size := output.partition(b"\t")[0]:
                 self._sizes[name] = (self._clock.monotonic(), int(size))

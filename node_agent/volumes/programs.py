@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import IO
 
 from node_agent.volumes import blocks
-from pyswarm.concurrency import ending
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.host.subprocesses import spawn
 
 Stream = IO[bytes] | int
 """A file or descriptor that a subprocess reads from or writes to instead of a pipe."""
@@ -81,22 +81,14 @@ async def running(
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
     """Run a command, and kill it when the block is left. Streams that are not given are pipes."""
     pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(
+    async with spawn(
         *argv,
         stdin=pipe if stdin is None else stdin,
         stdout=pipe if stdout is None else stdout,
-        stderr=pipe,
         env=_ENVIRONMENT,
         limit=_PIPE,
-    )
-    async with ending(process):
-        try:
-            yield process
-        finally:
-            if process.returncode is None:
-                process.kill()
-            if process.stdout is not None:
-                await process.stdout.read()  # asyncio closes a pipe only at EOF, and `wait` waits for that.
+    ) as process:
+        yield process
 
 
 async def ended(

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from pyswarm.concurrency import first_result, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
+from pyswarm.host.subprocesses import spawn
 
 STALL = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
@@ -67,18 +68,12 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
     program = shutil.which("restic")
     if program is None:
         raise MissingProgram("restic", "restic", "it makes the backups of volumes")
-    process = await asyncio.create_subprocess_exec(
-        *(program, "--quiet", *arguments),
-        cwd=directory,
-        env=repository.environment(cache),
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    try:
-        streams = await first_result(process.communicate(), _until_stalled(process.pid))
-    finally:
-        await unbroken(_stop(process))
+    environment = repository.environment(cache)
+    async with spawn(program, "--quiet", *arguments, cwd=directory, env=environment) as process:
+        try:
+            streams = await first_result(process.communicate(), _until_stalled(process.pid))
+        finally:
+            await unbroken(_interrupt(process))
     if streams is None:
         raise Invalid(f"restic made no progress for {STALL:.0f} s: check that the backup server answers")
     if process.returncode:
@@ -99,10 +94,9 @@ async def _until_stalled(pid: int) -> None:
             before = moved
 
 
-async def _stop(process: asyncio.subprocess.Process) -> None:
+async def _interrupt(process: asyncio.subprocess.Process) -> None:
+    """Give restic time to remove its lock before it is killed."""
     with suppress(ProcessLookupError):
         if process.returncode is None:
             process.send_signal(signal.SIGINT)
-            if not await within(_GRACE, process.wait()):
-                process.kill()
-                await within(_GRACE, process.wait())  # a child, such as ssh, may keep the pipes open
+            await within(_GRACE, process.wait())
