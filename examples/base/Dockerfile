@@ -1,4 +1,4 @@
-# The Debian that the examples' images stand on: rootfs.sh makes rootfs.tar, so no image registry is needed.
+# The base image of all examples. rootfs.sh creates rootfs.tar, so no image registry is needed.
 FROM scratch
 ADD rootfs.tar /
 ENV DEBIAN_FRONTEND=noninteractive

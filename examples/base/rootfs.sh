@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes rootfs.tar, a minimal Debian for the examples' images, from the package mirror that this machine uses.
-# usage: rootfs.sh DIRECTORY   (harmless when DIRECTORY/rootfs.tar is there and no older than this script)
+# Creates rootfs.tar, a minimal Debian for the examples' images, from the package mirror that this machine uses.
+# usage: rootfs.sh DIRECTORY   (does nothing if DIRECTORY/rootfs.tar is newer than this script)
 set -eu
 target=$1
 [ "$target/rootfs.tar" -nt "$0" ] && exit 0
@@ -13,12 +13,12 @@ esac
 mirror=$(cat /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources 2>/dev/null \
     | grep -E '^(URIs:|deb )' | grep -oE 'https?://[^ ]+' | grep -E '/(debian|ubuntu)/?$' | head -n 1 || true)
 work=$(mktemp -d)
-# A debootstrap that is broken off leaves /proc and /sys mounted in there: nothing of them may be removed.
+# An interrupted debootstrap leaves /proc and /sys mounted in the directory, and rm must not descend into them.
 trap 'umount -q "$work"/rootfs/{proc,sys} 2> /dev/null || true; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 1' INT TERM
 debootstrap --variant=minbase "$script" "$work/rootfs" "${mirror:-$default}" > "$work/log" 2>&1 \
     || { tail -n 5 "$work/log" >&2; exit 1; }
-# A build that is broken off is started over, so dpkg need not wait for the disk; nobody reads manuals in an image.
+# An interrupted build starts over, so dpkg need not sync to disk. Images need no documentation or translations.
 cat > "$work/rootfs/etc/dpkg/dpkg.cfg.d/image" <<CONFIG
 force-unsafe-io
 path-exclude=/usr/share/doc/*

@@ -1,4 +1,4 @@
-# Alerts for Prometheus over the metrics of pyswarm's managers (docs/guides/monitoring.md): silent on a cluster that is well.
+# Prometheus alert rules for pyswarm (see docs/guides/monitoring.md). None of them fires on a healthy cluster.
 groups:
   - name: pyswarm
     rules:
@@ -22,7 +22,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes are down"
-          what_to_do: "pyswarm why; a node that does not come back: pyswarm node rm --force"
+          what_to_do: "pyswarm why; if the node is permanently lost, run pyswarm node rm --force"
       - alert: NodeUnwell
         expr: pyswarm_node_findings > 0
         for: 2m
@@ -35,21 +35,21 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.service_name }} runs {{ $value }} tasks, and fewer than it should"
+          summary: "{{ $labels.service_name }} runs {{ $value }} tasks, fewer than its replica count"
           what_to_do: "pyswarm why {{ $labels.service_name }}"
       - alert: ContainerNearMemoryLimit
         expr: container_memory_working_set_bytes > 0.95 * (container_spec_memory_limit_bytes > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.name }} uses nearly all the memory that it may have"
-          what_to_do: "raise deploy.resources.limits.memory, or let it use less"
+          summary: "{{ $labels.name }} uses more than 95% of its memory limit"
+          what_to_do: "raise deploy.resources.limits.memory, or reduce the container's memory use"
       - alert: VolumeNotSaved
         expr: pyswarm_volume_failing > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the last {{ $labels.kind }} of {{ $labels.volume }} came to nothing"
+          summary: "the last {{ $labels.kind }} of {{ $labels.volume }} failed"
           what_to_do: "pyswarm why {{ $labels.volume }}"
       - alert: CertificateExpiring
         expr: pyswarm_certificate_expiring > 0

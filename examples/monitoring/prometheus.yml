@@ -1,4 +1,5 @@
-# Any manager tells of the whole cluster, so one target that answers is enough; `init` and `join` take --metrics-addr.
+# Every manager serves the metrics of the whole cluster, so one reachable target is enough.
+# Enable the endpoint with --metrics-addr on `init`, `join` or `node update`.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yml]

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A guest who signs is on the list.
+# Signs the guestbook, and checks that the name appears in the list.
 set -eu
 guest="guest $(date +%s.%N)"
 curl -sSf --retry 20 --retry-all-errors --retry-delay 1 --max-time 10 --data-urlencode "name=$guest" \

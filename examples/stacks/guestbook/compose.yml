@@ -1,5 +1,5 @@
-# nginx, PHP and MariaDB, the way WordPress and its like are put together: nginx serves and hands PHP pages to php-fpm
-# over the network, and php-fpm keeps its data in MariaDB.
+# nginx, PHP and MariaDB, arranged like a WordPress site: nginx passes requests for PHP pages to php-fpm over the
+# network, and the PHP code stores its data in MariaDB.
 #
 #   pyswarm stack deploy -c compose.yml guestbook
 #   curl -d "name=Ada" localhost:8087/

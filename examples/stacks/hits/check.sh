@@ -1,5 +1,5 @@
 #!/bin/sh
-# Two visits one after the other: the second number is one higher, whichever replica counts.
+# Visits the page twice, and checks that the counter grows by one, whichever replica answers.
 set -eu
 visit() {
     curl -sSf --retry 20 --retry-all-errors --retry-delay 1 --max-time 10 "http://127.0.0.1:${HITS_PORT:-8082}/"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# All five parts of the job have left their file; the scheduled job leaves its own when the minute is full.
+# Checks that all five tasks of the job wrote their file. The scheduled job writes its file at the start of each minute.
 set -eu
 url="http://127.0.0.1:${JOBS_PORT:-8086}"
 fetch() {

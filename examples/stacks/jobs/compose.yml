@@ -1,5 +1,4 @@
-# Work that ends: a job of five parts, and one that runs by the clock. Both leave files in a volume that a web server
-# shows.
+# Two jobs: one with five tasks, and one with a cron schedule. Both write files to a volume that a web server serves.
 #
 #   pyswarm stack deploy -c compose.yml jobs
 #   curl localhost:8086/
@@ -29,7 +28,7 @@ services:
     x-pyswarm:
       schedule:
         cron: "* * * * *"
-        concurrency: forbid      # while a run lasts, the next one does not start
+        concurrency: forbid      # do not start a run while the previous one is active
         history: 3
 
   files:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A note that was written is there, and still is when the database runs in a new container.
+# Writes a note, and checks that it can still be read after the database's container is replaced.
 set -eu
 url="http://127.0.0.1:${POSTGRES_PORT:-8083}/notes"
 fetch() {

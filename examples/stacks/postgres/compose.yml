@@ -1,5 +1,5 @@
-# PostgreSQL with its password in a secret and its data in a volume; a one-shot service makes the table, and an API
-# that waits for it keeps notes.
+# PostgreSQL with its password in a secret and its data in a volume. A one-shot service creates the table, and an API
+# for notes starts after that service has completed.
 #
 #   pyswarm stack deploy -c compose.yml postgres
 #   curl -d "buy tea" localhost:8083/notes
@@ -27,7 +27,7 @@ services:
       update_config:
         order: stop-first   # two servers must never share the volume
 
-  # Runs once at each deploy that changes it; `pyswarm service logs postgres_schema` shows what psql said.
+  # Runs once in each deploy that changes this service. `pyswarm service logs postgres_schema` shows psql's output.
   schema:
     image: example-postgres
     command: ["query", "-v", "ON_ERROR_STOP=1", "-f", "/schema.sql"]

@@ -1,5 +1,6 @@
 #!/bin/sh
-# The products that the migration put into the store come through web front end and API; both APIs take their turn.
+# Checks that the web front end and the API return the products that the migration stored, and that both API
+# replicas answer.
 set -eu
 url="http://127.0.0.1:${SHOP_PORT:-8080}/api/products"
 fetch() {

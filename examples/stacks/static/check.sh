@@ -1,5 +1,5 @@
 #!/bin/sh
-# The page comes, and all three replicas take their turn.
+# Checks that the page is served, and that all three replicas answer.
 set -eu
 url="http://127.0.0.1:${STATIC_PORT:-8081}/"
 curl -sSf --max-time 10 "$url" | grep "<h1>A static site</h1>"

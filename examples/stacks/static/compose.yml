@@ -1,4 +1,4 @@
-# A static site: three nginx behind one published port, the page and the server's settings as configs.
+# A static site: three nginx replicas behind one published port. The page and nginx's settings are configs.
 #
 #   pyswarm stack deploy -c compose.yml static
 #   ./check.sh
@@ -23,7 +23,7 @@ services:
     deploy:
       replicas: 3
       update_config:
-        order: start-first   # a changed page is served without a gap: edit index.html and deploy again
+        order: start-first   # updates cause no downtime: edit index.html and deploy again
 
 configs:
   site:

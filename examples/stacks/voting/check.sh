@@ -1,5 +1,5 @@
 #!/bin/sh
-# Three votes for cats: the result grows by three, once the worker has moved them.
+# Casts three votes for cats, and waits until the result has grown by three.
 set -eu
 vote="http://127.0.0.1:${VOTING_PORT:-8084}/"
 result="http://127.0.0.1:${VOTING_RESULT_PORT:-8085}/"

@@ -1,4 +1,4 @@
-# The voting application that people know from Docker's samples: votes go into a queue in Redis, a worker moves them
+# The voting application from Docker's samples: votes go into a queue in Redis, a worker moves them
 # into PostgreSQL, and another page shows the result. The three Python services are one image with three commands.
 #
 #   pyswarm stack deploy -c compose.yml voting

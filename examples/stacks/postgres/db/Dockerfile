@@ -1,5 +1,5 @@
 FROM debian-base
-# Debian makes a database at once; this one is made at the first start, in the volume.
+# Debian's package creates a database when it is installed. This image creates it in the volume, on the first start.
 RUN mkdir /etc/postgresql-common && echo "create_main_cluster = false" > /etc/postgresql-common/createcluster.conf \
     && apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-confold postgresql \
     && rm -rf /var/cache/apt/archives/*.deb \

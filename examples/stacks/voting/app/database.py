@@ -1,4 +1,4 @@
-"""One connection to the votes."""
+"""Connects to the database of votes."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Moves votes from the queue into the database, each exactly as long as both are there."""
+"""Moves votes from the queue into the database, and reconnects if either becomes unavailable."""
 
 import signal
 import sys
