@@ -167,7 +167,7 @@ async def _lookups(manager: NetworkManager, directory: Path, count: int) -> None
                 item.send(query)
                 item.recv(512)
 
-    await asyncio.to_thread(namespaces.inside, directory / "run" / "netns" / "task0000", work)
+    await asyncio.to_thread(namespaces.run_in, directory / "run" / "netns" / "task0000", work)
 
 
 def main() -> None:

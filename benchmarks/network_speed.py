@@ -44,7 +44,7 @@ def _address(pid: int) -> str:
             answer = dnslib.DNSRecord.parse(item.recv(4096))
         return next(str(record.rdata) for record in answer.rr if str(record.rdata) in own)
 
-    return namespaces.inside(Path(f"/proc/{pid}/ns/net"), look)
+    return namespaces.run_in(Path(f"/proc/{pid}/ns/net"), look)
 
 
 @contextlib.contextmanager

@@ -23,7 +23,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.many_files import fill
-from node_agent.volumes.copy import Piece, Still, VolumeReceiver, VolumeSender
+from node_agent.volumes.copy import Freeze, Piece, VolumeReceiver, VolumeSender
 from pyswarm.concurrency import run_concurrently
 
 PAGE = 4096
@@ -64,7 +64,7 @@ async def measure(data: Path, busy: Path, target: Path) -> tuple[float, float]:
     receiver = VolumeReceiver(target, target.with_suffix(".receiving"), blocks=True)
     workload, sent = Workload(busy), 0
 
-    async def counted(number: int, still: Still | None) -> AsyncGenerator[Piece]:
+    async def counted(number: int, still: Freeze | None) -> AsyncGenerator[Piece]:
         nonlocal sent
         async with aclosing(sender.send(str(number), str(number - 1), still)) as pieces:
             async for piece in pieces:

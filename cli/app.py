@@ -156,7 +156,7 @@ class App:
 
         return asyncio.run(self._with_client(work))
 
-    def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
+    def run_sync(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Run the read-only coroutine function `work`, which must make only sequential unary RPCs.
 
         A connection without TLS then needs no event loop, which would take longer to start than the manager
@@ -203,8 +203,8 @@ def connected(
 def read_only(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_at_once`)."""
-    return _callback(command, App.run_at_once)
+    """Decorate a read-only async command like `connected`, but with a faster start (see `App.run_sync`)."""
+    return _callback(command, App.run_sync)
 
 
 def _callback(

@@ -100,11 +100,11 @@ def find(server: str) -> Login:
     auths = cast("Mapping[str, Mapping[str, str]]", config.get("auths") or {})
     for each, entry in auths.items():
         if key(each) == name:
-            return _decoded(entry)
+            return _decode_login(entry)
     return Login()
 
 
-def _decoded(entry: Mapping[str, str]) -> Login:
+def _decode_login(entry: Mapping[str, str]) -> Login:
     token = entry.get("identitytoken") or ""
     if not entry.get("auth"):
         return Login(username=entry.get("username", ""), password=entry.get("password", ""), token=token)

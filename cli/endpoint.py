@@ -122,7 +122,7 @@ class Endpoint:
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:
     """Return `known` with an SSH address for each manager. For a manager that was never reached over SSH, this is its
-    advertised address with the user and port of `used`. Pure."""
+    advertised address with the user and port of `used`. Does no I/O."""
     reached = [known.logins[node.id] for node in managers if node.id in known.logins]
     others = (node.manager_status for node in managers if node.id not in known.logins)
     hosts = (_ip(status.api.rpartition(":")[0]) for status in others if status is not None)
@@ -131,7 +131,8 @@ def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address
 
 
 def ssh_candidates(host: str, known: KnownNodes) -> list[Address]:
-    """Return the addresses to try: the one that answered last, the configured ones, then the learned ones. Pure."""
+    """Return the addresses to try: the one that answered last, the configured ones, then the learned ones. Does no
+    I/O."""
     learned = map(ssh_address.parse, known.managers)
     addresses = dict.fromkeys((*ssh_address.parse_list(host), *learned))
     return sorted(addresses, key=lambda address: str(address) != known.preferred)

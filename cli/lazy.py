@@ -83,13 +83,13 @@ class LazyGroup(click.Group):
         *args: Any,
         entries: Mapping[str, Entry] | None = None,
         aliases: Mapping[str, str] | None = None,
-        meant: Mapping[str, str] | None = None,
+        suggestions: Mapping[str, str] | None = None,
         **kwargs: Any,
     ) -> None:
         """Create the group. `aliases` are additional command names that `--help` does not list (`down` for
-        `rm`, `run` for `container run`). `meant` maps an unknown command name to the command to suggest.
+        `rm`, `run` for `container run`). `suggestions` maps an unknown command name to the command to suggest.
         """
-        self.meant: Mapping[str, str] = meant or {}
+        self.suggestions: Mapping[str, str] = suggestions or {}
         super().__init__(*args, **kwargs)
         self.entries: Mapping[str, Entry] = entries or {}
         self.aliases: Mapping[str, str] = {**ALIASES, **(aliases or {})}
@@ -130,7 +130,7 @@ class LazyGroup(click.Group):
         """Return the command to suggest for unknown arguments, if any."""
         if args[:1] == ["docker"]:
             return " ".join(args[1:])
-        return self.meant.get(args[0]) or _nearest(args[0], self.list_commands(ctx)) if args else None
+        return self.suggestions.get(args[0]) or _nearest(args[0], self.list_commands(ctx)) if args else None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         sections: dict[str, list[tuple[str, str]]] = {}
@@ -171,7 +171,7 @@ def option_set(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
     return decorate
 
 
-def refused(name: str, why: str) -> click.Command:
+def unsupported_command(name: str, why: str) -> click.Command:
     """Return a hidden stand-in for an unsupported Docker command. Running it fails with the reason and an
     alternative."""
 
@@ -190,7 +190,7 @@ def refused(name: str, why: str) -> click.Command:
     return command
 
 
-def refused_option(*names: str, why: str, flag: bool = False) -> Callable[[Command], Command]:
+def unsupported_option(*names: str, why: str, flag: bool = False) -> Callable[[Command], Command]:
     """Return a hidden stand-in for an unsupported Docker option. Using it fails with the reason."""
 
     def refuse(ctx: click.Context, option: click.Parameter, value: object) -> None:

@@ -19,7 +19,7 @@ import click
 from cli.lazy import Entry, LazyGroup
 from pyswarm import __version__
 
-_MAIN, _NOUNS, _ALONE = "Common Commands", "Management Commands", "Commands"
+_MAIN, _NOUNS, _SECTIONS = "Common Commands", "Management Commands", "Commands"
 _ENTRIES = {
     "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _MAIN),
     "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine or over SSH", _MAIN),
@@ -67,21 +67,21 @@ _ENTRIES = {
         "cli.commands.system:system", "Show cluster-wide information and free disk space", _NOUNS
     ),
     "container": Entry("cli.commands.container:container", "Manage the cluster's containers", _NOUNS),
-    "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _ALONE),
-    "history": Entry("cli.commands.image_files:history", "Show the history of an image", _ALONE),
-    "images": Entry("cli.commands.image:list_images", "List images", _ALONE),
-    "import": Entry("cli.commands.image_files:take", "Create an image from a tarball", _ALONE),
+    "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _SECTIONS),
+    "history": Entry("cli.commands.image_files:history", "Show the history of an image", _SECTIONS),
+    "images": Entry("cli.commands.image:list_images", "List images", _SECTIONS),
+    "import": Entry("cli.commands.image_files:import_image", "Create an image from a tarball", _SECTIONS),
     "inspect": Entry(
-        "cli.commands.inspect_any:inspect", "Return low-level information on any object", _ALONE
+        "cli.commands.inspect_any:inspect", "Return low-level information on any object", _SECTIONS
     ),
-    "kill": Entry("cli.commands.container:kill", "Send a signal to containers", _ALONE),
-    "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin", _ALONE),
-    "pull": Entry("cli.commands.image:pull", "Download an image from a registry", _ALONE),
-    "push": Entry("cli.commands.image:push", "Upload an image to a registry", _ALONE),
-    "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _ALONE),
-    "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _ALONE),
-    "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _ALONE),
-    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _ALONE),
+    "kill": Entry("cli.commands.container:kill", "Send a signal to containers", _SECTIONS),
+    "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin", _SECTIONS),
+    "pull": Entry("cli.commands.image:pull", "Download an image from a registry", _SECTIONS),
+    "push": Entry("cli.commands.image:push", "Upload an image to a registry", _SECTIONS),
+    "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _SECTIONS),
+    "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _SECTIONS),
+    "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _SECTIONS),
+    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _SECTIONS),
 }
 _ALIASES = {
     name: f"container {name}"
@@ -94,7 +94,7 @@ _ALIASES = {
 """Docker's top-level container commands, such as `run`. The ones that pyswarm does not support fail with an
 explanation.
 """
-_MEANT = {
+_SUGGESTIONS = {
     "deploy": "stack deploy",
     "up": "compose up",
     "down": "compose down",
@@ -121,7 +121,7 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
     cls=LazyGroup,
     entries=_ENTRIES,
     aliases=_ALIASES,
-    meant=_MEANT,
+    suggestions=_SUGGESTIONS,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
 )
 @click.option("-c", "--context", default="", envvar="PYSWARM_CONTEXT", help="Name of the context to use.")
@@ -200,7 +200,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 1
     except Exception as error:
-        return _failed(error, debug="-D" in args or "--debug" in args)
+        return _report_error(error, debug="-D" in args or "--debug" in args)
 
 
 _DISK_ERRORS = {
@@ -210,10 +210,10 @@ _DISK_ERRORS = {
 """Hints for errors caused by the disk rather than by pyswarm."""
 
 
-_NOT_ALLOWED = (errno.EACCES, errno.EPERM)
+_PERMISSION_ERRORS = (errno.EACCES, errno.EPERM)
 
 
-def _failed(error: Exception, debug: bool) -> int:
+def _report_error(error: Exception, debug: bool) -> int:
     """Print an error to standard error and return the exit code. An unexpected exception is printed with its class
     name."""
     from pyswarm.errors import PyswarmError
@@ -222,14 +222,14 @@ def _failed(error: Exception, debug: bool) -> int:
         import traceback
 
         traceback.print_exception(error)
-    for each in _flattened(error):
+    for each in _flatten(error):
         if isinstance(each, PyswarmError):
             click.echo(_line(str(each)), err=True)
         elif isinstance(each, OSError):
             where, hint = (
                 (f"{each.filename}: " if each.filename else ""),
                 ": this needs root, try again with sudo"
-                if each.errno in _NOT_ALLOWED and os.geteuid() != 0
+                if each.errno in _PERMISSION_ERRORS and os.geteuid() != 0
                 else _DISK_ERRORS.get(each.errno or 0, ""),
             )
             click.echo(f"Error: {where}{each.strerror or each}{hint}", err=True)
@@ -239,9 +239,9 @@ def _failed(error: Exception, debug: bool) -> int:
     return 1
 
 
-def _flattened(error: BaseException) -> list[BaseException]:
+def _flatten(error: BaseException) -> list[BaseException]:
     if isinstance(error, BaseExceptionGroup):
-        return [leaf for each in error.exceptions for leaf in _flattened(each)]
+        return [leaf for each in error.exceptions for leaf in _flatten(each)]
     return [error]
 
 

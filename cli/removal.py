@@ -22,7 +22,7 @@ STOP_MARGIN = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class Remaining:
     """The services, tasks and networks that still exist while a stack, or some of its services, is being removed."""
 
     services: tuple[str, ...]
@@ -40,7 +40,7 @@ class Left:
         )
 
 
-async def until_gone(
+async def wait_until_gone(
     client: Client, stack: str, timeout: float | None = None, services: Collection[str] | None = None
 ) -> None:
     """Wait until the stack's services, tasks and networks are gone, or only the `services` (ids) and their tasks.
@@ -49,7 +49,7 @@ async def until_gone(
     began = changed = loop.time()
     before = ""
     while True:
-        left = await _left(client, stack, services)
+        left = await _remaining(client, stack, services)
         if not left.names:
             break
         now = loop.time()
@@ -84,14 +84,14 @@ async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
     return [each for each in tasks if not each.node_id or not lost(nodes.get(each.node_id))]
 
 
-async def _left(client: Client, stack: str, ids: Collection[str] | None) -> Left:
+async def _remaining(client: Client, stack: str, ids: Collection[str] | None) -> Remaining:
     label = [("label", f"{STACK_LABEL}={stack}")]
     services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
     networks = await client.networks(label) if ids is None else ()
     mine = [each for each in tasks if ids is None or each.service_id in ids]
     nodes = {each.id: each for each in await client.nodes()} if mine else {}
     down = {each.node_id for each in mine if each.node_id and lost(nodes.get(each.node_id))}
-    return Left(
+    return Remaining(
         services=tuple(sorted(each.spec.name for each in services if ids is None or each.id in ids)),
         tasks=tuple(each for each in mine if each.node_id not in down),
         networks=tuple(sorted(each.spec.name for each in networks)),

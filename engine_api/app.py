@@ -27,7 +27,7 @@ from engine_api.containers import (
 from engine_api.containers import networks as connections
 from engine_api.events import local_events, routes
 from engine_api.http import raw_body, versions
-from engine_api.http.request import Backend, Call, Route, caller, refusal
+from engine_api.http.request import Backend, Call, Route, caller, error_response
 from engine_api.routes import (
     build,
     disk,
@@ -84,11 +84,11 @@ ROUTES: tuple[Route, ...] = (
     *volumes.ROUTES,
 )
 """All routes served. docs/reference/docker-compatibility.md lists the same ones."""
-BEGUN = web.RequestKey("begun", bool)
+HEADERS_SENT = web.RequestKey("begun", bool)
 """The key under which a request records that its response headers have been sent."""
 USED_CONNECTIONS = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
 """The connections on which at least one request has arrived."""
-_MISSING = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
+_NO_SUCH_OBJECT = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
 """Matches the managers' "no such ..." errors, which are rewritten to the "... not found" that Docker's clients look
 for."""
 VERSION = r"/v{version:\d+\.\d+}"
@@ -100,12 +100,12 @@ def application(backend: Backend) -> web.Application:
     """Build the application. Every route is served with and without a version prefix."""
     app = web.Application(middlewares=[_error_middleware], client_max_size=MAX_JSON)
     app.on_response_prepare.append(_add_server_headers)
-    app.on_response_prepare.append(raw_body.answering)
+    app.on_response_prepare.append(raw_body.reset_recording)
     app[USED_CONNECTIONS] = WeakSet()
     app[attach.KEY] = attach.Attached()
     app[execs.KEY] = execs.Execs()
     app[buildkit.KEY] = buildkit.Server(backend)
-    app.cleanup_ctx.append(buildkit.living)
+    app.cleanup_ctx.append(buildkit.cleanup_context)
     app[local_events.KEY] = local_events.LocalEventBus()
     for route in ROUTES:
         handler = _handler(route, backend)
@@ -117,17 +117,17 @@ def application(backend: Backend) -> web.Application:
 def _handler(route: Route, backend: Backend) -> Next:
     async def handle(request: web.Request) -> web.StreamResponse:
         call = Call(request, backend)
-        if swarm.needs_one(route) and await swarm.has_left(call):
-            return refusal(503, swarm.NOT_IN_ONE)
+        if swarm.needs_swarm(route) and await swarm.has_left(call):
+            return error_response(503, swarm.NOT_IN_SWARM)
         response = await route.handler(call)
-        local_events.answered(call, (route.method, route.path), response)
+        local_events.publish_for_request(call, (route.method, route.path), response)
         return response
 
     return handle
 
 
 async def _add_server_headers(request: web.Request, response: web.StreamResponse) -> None:
-    request[BEGUN] = True
+    request[HEADERS_SENT] = True
     response.headers["Api-Version"] = versions.text(versions.NEWEST)
     response.headers["Docker-Experimental"] = "false"
     response.headers["Ostype"] = "linux"
@@ -142,21 +142,21 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
     try:
         if request.get_extra_info("ssl_object") is not None:
             caller(request)  # rejects a node's certificate on every route
-        wrong = versions.refused(request.path)
-        return refusal(400, wrong) if wrong else await handler(request)
+        wrong = versions.unsupported_error(request.path)
+        return error_response(400, wrong) if wrong else await handler(request)
     except PyswarmError as error:
-        if BEGUN in request and request.transport is not None:
+        if HEADERS_SENT in request and request.transport is not None:
             # The status has already been sent, so aborting the stream is the only way to signal the error.
             log.info("%s %s was aborted: %s", request.method, request.path, error)
             request.transport.abort()
-        return refusal(http_status(error), _MISSING.sub(r"\1 \2 not found", str(error)))
+        return error_response(http_status(error), _NO_SUCH_OBJECT.sub(r"\1 \2 not found", str(error)))
     except web.HTTPRequestTimeout:
-        return refusal(408, "the request body did not arrive in time")
+        return error_response(408, "the request body did not arrive in time")
     except web.HTTPRequestEntityTooLarge:
-        return refusal(413, f"the request body is larger than {MAX_JSON >> 20} MiB")
+        return error_response(413, f"the request body is larger than {MAX_JSON >> 20} MiB")
     except (web.HTTPNotFound, web.HTTPMethodNotAllowed):
         asked = f"{request.method} {request.path}"
-        return refusal(
+        return error_response(
             404,
             f"page not found: pyswarm does not serve {asked}: "
             "docs/reference/docker-compatibility.md lists the supported routes",
@@ -165,7 +165,7 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
         raise
     except Exception as error:
         log.exception("%s %s failed", request.method, request.path)
-        return refusal(500, f"{type(error).__name__}: {error}")
+        return error_response(500, f"{type(error).__name__}: {error}")
 
 
 async def serving(backend: Backend) -> web.AppRunner:

@@ -21,7 +21,7 @@ from engine_api.app import USED_CONNECTIONS, serving
 from engine_api.http.raw_body import Recorder
 from engine_api.http.request import Backend
 from engine_api.metrics import exporting
-from engine_api.response_cache import RememberingStub
+from engine_api.response_cache import CachingStub
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import Background, until_terminated
@@ -40,7 +40,7 @@ CONNECTIONS = 1_000
 """Maximum number of concurrent clients. Further connections are closed."""
 HANDSHAKE_TIMEOUT = 10.0
 """Seconds that a client has for the TLS handshake, and again for sending its first request's headers."""
-SHORT_OF_FILES = 1.0
+ACCEPT_RETRY_DELAY = 1.0
 """Seconds before accepting again after the process ran out of file descriptors."""
 
 
@@ -65,13 +65,13 @@ class Server:
                     await web.SockSite(exporter, listening).start()
                 else:
                     self._tasks.start(self._accept(runner, listening, far=kind == "far"))
-            while await self._used(runner, exporter):
+            while await self._was_used(runner, exporter):
                 pass
         finally:
             await self._tasks.end()
             await asyncio.gather(runner.cleanup(), exporter.cleanup())
 
-    async def _used(self, *runners: web.AppRunner) -> bool:
+    async def _was_used(self, *runners: web.AppRunner) -> bool:
         """Wait for one idle period, and return whether any client was connected or made a request during it."""
         servers = [_server(runner) for runner in runners]
         before = [server.requests_count for server in servers]
@@ -85,7 +85,7 @@ class Server:
                 connection, _ = await loop.sock_accept(listening)
             except OSError as error:
                 log.warning("cannot accept a connection from a Docker client: %s", error)
-                await asyncio.sleep(SHORT_OF_FILES)
+                await asyncio.sleep(ACCEPT_RETRY_DELAY)
                 continue
             if len(self._tasks) + len(_server(runner).connections) >= CONNECTIONS:
                 log.warning("refused a Docker client: the limit of %d connections is reached", CONNECTIONS)
@@ -140,7 +140,7 @@ def _tls(config: NodeConfig) -> ssl.SSLContext:
 
 async def serve(config: NodeConfig, control: str, locked: bool, descriptors: Mapping[str, int]) -> None:
     """Serve until idle, or until SIGTERM."""
-    stub = RememberingStub(control, SharedRevision(descriptors.get("revision")))
+    stub = CachingStub(control, SharedRevision(descriptors.get("revision")))
     sockets = {kind: socket.socket(fileno=each) for kind, each in descriptors.items() if kind != "revision"}
     async with Client(control, stub=stub) as client:
         await until_terminated(Server(Backend(client, config, SystemClock(), locked), sockets).run())

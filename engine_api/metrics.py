@@ -80,7 +80,7 @@ _GAUGES: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Figures:
+class Scrape:
     """The cluster's objects and container stats that one Prometheus scrape reports."""
 
     info: InfoResponse
@@ -96,7 +96,7 @@ class Figures:
     domains: Sequence[Domain] = ()
 
 
-def families(figures: Figures) -> Iterator[Metric]:
+def families(figures: Scrape) -> Iterator[Metric]:
     """Yield every metric, in output order."""
     yield from _cluster(figures)
     yield from _services(figures)
@@ -110,7 +110,7 @@ def families(figures: Figures) -> Iterator[Metric]:
     yield from _health_checks(figures)
 
 
-def _cluster(figures: Figures) -> Iterator[Metric]:
+def _cluster(figures: Scrape) -> Iterator[Metric]:
     info = figures.info
     node = GaugeMetricFamily(
         "swarm_node_info",
@@ -169,7 +169,7 @@ def _by_state(
     return metric
 
 
-def _services(figures: Figures) -> Iterator[Metric]:
+def _services(figures: Scrape) -> Iterator[Metric]:
     """Yield each service's desired and running task counts, which alerts are based on."""
     labels = ("service_name", "service_id", "mode")
     desired = GaugeMetricFamily(
@@ -181,13 +181,13 @@ def _services(figures: Figures) -> Iterator[Metric]:
     counts = counts_of(figures.services, figures.tasks)
     for each in figures.services:
         values, count = (each.spec.name, each.id, each.spec.mode.kind), counts[each.id]
-        desired.add_metric(values, _to_run(each, count))
+        desired.add_metric(values, _desired_tasks(each, count))
         running.add_metric(values, count.running)
     yield desired
     yield running
 
 
-def _service_health(figures: Figures) -> Iterator[Metric]:
+def _service_health(figures: Scrape) -> Iterator[Metric]:
     """Report each service's health as `pyswarm why` judges it."""
     metric = GaugeMetricFamily(
         "pyswarm_service_unhealthy",
@@ -208,7 +208,7 @@ def _service_health(figures: Figures) -> Iterator[Metric]:
     yield metric
 
 
-def _volumes(figures: Figures) -> Iterator[Metric]:
+def _volumes(figures: Scrape) -> Iterator[Metric]:
     """Yield metrics for the replicas and backups that volumes are configured to have."""
     labels = ("volume", "kind")
     failed = GaugeMetricFamily(
@@ -242,7 +242,7 @@ def _volumes(figures: Figures) -> Iterator[Metric]:
     yield from (failed, newest, overdue, frozen)
 
 
-def _to_run(service: Service, counts: ServiceCounts) -> int:
+def _desired_tasks(service: Service, counts: ServiceCounts) -> int:
     """Return the number of tasks that should be running. A job that is complete or waiting for its schedule needs
     none."""
     mode = service.spec.mode
@@ -253,7 +253,7 @@ def _to_run(service: Service, counts: ServiceCounts) -> int:
     return counts.desired
 
 
-def _containers(figures: Figures) -> Iterator[Metric]:
+def _containers(figures: Scrape) -> Iterator[Metric]:
     tasks = {each.id: each for each in figures.tasks}
     rows = [(_labels(tasks[use.task_id]), use) for use in figures.stats if use.task_id in tasks]
     for kind, table in ((CounterMetricFamily, _COUNTERS), (GaugeMetricFamily, _GAUGES)):
@@ -275,7 +275,7 @@ def _containers(figures: Figures) -> Iterator[Metric]:
     yield states
 
 
-def _limits(figures: Figures) -> Iterator[Metric]:
+def _limits(figures: Scrape) -> Iterator[Metric]:
     """Yield the resource limits and start times of running containers, whether or not they have reported stats."""
     running = [task for task in figures.tasks if task.status.state == TaskState.RUNNING]
     for name, help, value in _SPECS:
@@ -316,7 +316,7 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
 )
 
 
-def _machines(figures: Figures) -> Iterator[Metric]:
+def _machines(figures: Scrape) -> Iterator[Metric]:
     """Yield node metrics under the names of cAdvisor and the node exporter. `node_meta` maps ids to names."""
     labels = ("node_id", "node_name")
     cores = GaugeMetricFamily("machine_cpu_cores", "Number of CPU cores of the node", labels=labels)
@@ -338,7 +338,7 @@ def _machines(figures: Figures) -> Iterator[Metric]:
     yield from (cores, memory, meta, uname)
 
 
-def _health_checks(figures: Figures) -> Iterator[Metric]:
+def _health_checks(figures: Scrape) -> Iterator[Metric]:
     """Yield health check counters under dockerd's names."""
     checks = sum(use.probes for use in figures.stats)
     yield CounterMetricFamily(
@@ -370,26 +370,26 @@ def _labels(task: Task) -> tuple[str, ...]:
     )
 
 
-class _Once(Collector):
+class _StaticCollector(Collector):
     """A Prometheus collector for data that has already been fetched."""
 
-    def __init__(self, figures: Figures) -> None:
-        self._figures = figures
+    def __init__(self, figures: Scrape) -> None:
+        self._scrape = figures
 
     def collect(self) -> Iterator[Metric]:
-        return families(self._figures)
+        return families(self._scrape)
 
 
-def exposition(figures: Figures) -> bytes:
+def exposition(figures: Scrape) -> bytes:
     """Render the metrics in Prometheus' text format, version 0.0.4."""
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_Once(figures))
+    registry.register(_StaticCollector(figures))
     return generate_latest(registry)
 
 
 async def metrics(call: Call) -> web.Response:
     client = call.client
-    figures = Figures(
+    figures = Scrape(
         now=call.backend.clock.now(),
         info=await client.info(),
         nodes=await client.nodes(),
@@ -413,14 +413,14 @@ ROUTES = (Route("GET", "/metrics", metrics),)
 async def exporting(backend: Backend) -> web.AppRunner:
     """Set up a plain HTTP server for Prometheus. Like dockerd's, it serves only `/metrics`, without authentication."""
 
-    async def answer(request: web.Request) -> web.Response:
+    async def handle(request: web.Request) -> web.Response:
         try:
             return await metrics(Call(request, backend))
         except PyswarmError as error:
             return web.Response(text=f"{error}\n", status=http_status(error))
 
     app = web.Application()
-    app.router.add_get("/metrics", answer)
+    app.router.add_get("/metrics", handle)
     runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=1.0)
     await runner.setup()
     return runner

@@ -13,28 +13,28 @@ from pyswarm.objects import KINDS
 from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import Peer, Stub, channel
 
-KEPT = 2_000
+MAX_OBJECTS = 2_000
 """Maximum total number of objects in cached responses."""
 
 
-class _Answers:
+class _Responses:
     """The cached responses that are valid for one revision of the manager's state."""
 
     def __init__(self) -> None:
         self._revision = 0
-        self._kept: dict[Hashable, object] = {}
+        self._responses: dict[Hashable, object] = {}
         self._objects = 0
 
     def get(self, revision: int, question: Hashable) -> object | None:
-        return self._kept.get(question) if revision == self._revision else None
+        return self._responses.get(question) if revision == self._revision else None
 
-    def keep(self, revision: int, question: Hashable, answer: object) -> None:
+    def store(self, revision: int, question: Hashable, answer: object) -> None:
         objects = 1 + (_length(answer) if isinstance(answer, ListResponse) else 0)
-        if objects > KEPT:
+        if objects > MAX_OBJECTS:
             return
-        if revision != self._revision or self._objects + objects > KEPT:
-            self._revision, self._kept, self._objects = revision, {}, 0
-        self._kept[question] = answer
+        if revision != self._revision or self._objects + objects > MAX_OBJECTS:
+            self._revision, self._responses, self._objects = revision, {}, 0
+        self._responses[question] = answer
         self._objects += objects
 
 
@@ -42,14 +42,14 @@ def _length(answer: ListResponse) -> int:
     return sum(len(getattr(answer, f"{kind}s", ())) for kind in KINDS)
 
 
-class RememberingStub(Stub):
+class CachingStub(Stub):
     """A gRPC stub that caches responses: it fetches an object or a list only once per user and revision of the
     manager's state."""
 
     def __init__(self, target: str, revision: SharedRevision, timeout: float = 30.0) -> None:
         super().__init__(channel(target), timeout)
         self._revision = revision
-        self._answers = _Answers()
+        self._cache = _Responses()
 
     async def unary(
         self,
@@ -62,9 +62,9 @@ class RememberingStub(Stub):
     ) -> Any:
         revision = self._revision.get() if isinstance(request, GetRequest | ListRequest) else 0
         question = origin or self._origin, request
-        if revision and (known := self._answers.get(revision, question)) is not None:
+        if revision and (known := self._cache.get(revision, question)) is not None:
             return known
         answer = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
         if revision and revision == self._revision.get():
-            self._answers.keep(revision, question, answer)
+            self._cache.store(revision, question, answer)
         return answer

@@ -12,17 +12,17 @@ from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
-Known = dict[str, EventMessage]
+LastEvents = dict[str, EventMessage]
 """The most recent event of each object, by which a resumed stream detects missed changes."""
 
 
 async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGenerator[EventMessage]:
     """Yield the existing objects, then `synced`, then each change. Matching objects are held in memory, so use only
     selective filters."""
-    known: Known | None = None
+    known: LastEvents | None = None
     retries = RetryWindow()
     while True:
-        found: Known = {}
+        found: LastEvents = {}
         synced = False
         try:
             stream = cast("AsyncGenerator[EventMessage]", client.events(filters, snapshot=True))
@@ -32,7 +32,9 @@ async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGe
                         found[event.id] = event
                     elif event.action == "synced":
                         retries.reset()
-                        for each in (*found.values(), event) if known is None else missed(known, found):
+                        for each in (
+                            (*found.values(), event) if known is None else missed_events(known, found)
+                        ):
                             yield each
                         known, synced = found, True
                     else:
@@ -48,7 +50,9 @@ async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGe
             await retries.wait(error)
 
 
-def missed(before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]) -> Iterator[EventMessage]:
+def missed_events(
+    before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]
+) -> Iterator[EventMessage]:
     """Compare two snapshots of the objects, and yield the events for the changes between them."""
     for id, event in now.items():
         if id not in before:

@@ -24,7 +24,7 @@ from pyswarm.host.nodeconfig import NodeConfig
 log = logging.getLogger(__name__)
 
 _ANY_PORT = 9
-_ANSWER = 1.0
+_CONNECT_TIMEOUT = 1.0
 """Timeout in seconds for testing the connection to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
 """Name prefixes of the interfaces that serve containers and virtual machines."""
@@ -33,7 +33,7 @@ CONFIRMATIONS = {"worker": 1, "manager": 5}
 up has no address yet. Managers wait longer, because the other nodes must be reconfigured."""
 
 
-def is_here(address: str) -> bool:
+def is_local_address(address: str) -> bool:
     """Return whether an interface of this machine has the address."""
     with socket.socket(_family(address), socket.SOCK_DGRAM) as item:
         try:
@@ -43,7 +43,7 @@ def is_here(address: str) -> bool:
     return True
 
 
-def towards(managers: Iterable[str]) -> str:
+def source_address_towards(managers: Iterable[str]) -> str:
     """Return the local address used to reach the first manager that has a route, or "". No packet is sent."""
     for place in managers:
         host = place.rpartition(":")[0].strip("[]")
@@ -59,9 +59,9 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
 
     May block for a while if the address is gone.
     """
-    if is_here(config.data_path_addr):
+    if is_local_address(config.data_path_addr):
         return {}
-    now = towards(config.managers)
+    now = source_address_towards(config.managers)
     if not now or ipaddress.ip_address(now).is_loopback:
         return {}
     if config.role == "manager" and not _usable_by_manager(config, now):
@@ -77,13 +77,17 @@ def _usable_by_manager(config: NodeConfig, address: str) -> bool:
     """Return whether another manager is reachable from `address`. If there is no other manager, return whether
     `address` is this machine's only address."""
     others = [place for place in config.managers if place != config.api_address]
-    return any(_answers(place, address) for place in others) if others else own_addresses(config) == {address}
+    return (
+        any(_is_reachable(place, address) for place in others)
+        if others
+        else own_addresses(config) == {address}
+    )
 
 
-def _answers(place: str, address: str) -> bool:
+def _is_reachable(place: str, address: str) -> bool:
     host, _, port = place.rpartition(":")
     try:
-        socket.create_connection((host.strip("[]"), int(port)), _ANSWER, (address, 0)).close()
+        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT, (address, 0)).close()
     except (OSError, ValueError):
         return False
     return True

@@ -20,7 +20,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent import fence_watchdog
-from node_agent.fence_watchdog import FENCED, HEARD, LOCK, Fenced, uptime
+from node_agent.fence_watchdog import FENCED, LAST_CONTACT, LOCK, Fenced, uptime
 from pyswarm.clock import in_step
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
@@ -58,12 +58,12 @@ class Fence:
         self._watchdog: subprocess.Popen[bytes] | None = None
         self._since = uptime()
         with suppress(OSError, ValueError):
-            self._since = float((directory / HEARD).read_text())
+            self._since = float((directory / LAST_CONTACT).read_text())
 
     def record_contact(self) -> None:
         """Record the current time as the last contact with a manager."""
         self._since = uptime()
-        self._write(HEARD, str(self._since))
+        self._write(LAST_CONTACT, str(self._since))
 
     def task_changed(self) -> None:
         """Run the fencing check now, so that the watchdog knows about a new task before its container starts."""
@@ -105,7 +105,7 @@ class Fence:
 
     def _arm(self, fenced: Mapping[str, Fenced]) -> None:
         if fenced != self._listed:
-            self._write(HEARD, str(self._since))
+            self._write(LAST_CONTACT, str(self._since))
             self._write(FENCED, json.dumps(fenced))
             self._listed = fenced
         running = self._watchdog is not None and self._watchdog.poll() is None

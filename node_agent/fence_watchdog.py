@@ -18,7 +18,7 @@ from typing import TypedDict
 
 from pyswarm.host import supervisor
 
-HEARD, FENCED, LOCK = "heard", "fenced.json", "fence.lock"
+LAST_CONTACT, FENCED, LOCK = "heard", "fenced.json", "fence.lock"
 """Files in the agent's run directory: the time of the last contact with a manager, the containers to watch by
 task id, and the watchdog's lock.
 """
@@ -52,7 +52,7 @@ def watch(directory: Path) -> None:
     while True:
         try:
             fenced: dict[str, Fenced] = json.loads((directory / FENCED).read_bytes())
-            silence = uptime() - float((directory / HEARD).read_text())
+            silence = uptime() - float((directory / LAST_CONTACT).read_text())
         except FileNotFoundError:  # the node has left its cluster
             return
         if fenced.keys() <= killed:

@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 CHECK_PERIOD = 60.0
 """Seconds between checks of the certificate's age and of whether the running daemons match the role."""
 RETRY = 1.0
-KNOWN_PERIOD = 5.0
+TRUST_REPORT_PERIOD = 5.0
 """Seconds between checks that the managers know this node's current certificate and trusted roots."""
 
 
@@ -52,15 +52,15 @@ class Identity:
         requests a certificate from the CA. `changed` is called after the certificate or the role has changed.
         """
         self._config = config
-        self._take_role = take_role
+        self._apply_role = take_role
         self._renew = renew
         self._changed = changed
         self._clock = clock
         self._node: Node | None = None
         self._roots = ""
         self._wakeup = asyncio.Event()
-        self._chance = random.Random().random()
-        self._named = ""
+        self._jitter = random.Random().random()
+        self._certified_address = ""
         """The advertised address at the time of the last certificate request."""
 
     def receive(self, node: Node | None, roots: str = "") -> None:
@@ -100,22 +100,22 @@ class Identity:
         if role != config.role:
             log.info("this node's role is changing to %s", role)
             await self._new_certificate(role)
-            self._take_role(role)
+            self._apply_role(role)
             config = self._config()
             # Save the key before the manager's files are deleted: with autolock it may be stored among them.
-            self._keep_key(config)
+            self._store_plain_key(config)
             await asyncio.to_thread(daemons.follow_role, config)
             # Save the key again, because the manager may have encrypted it again before it stopped.
-            self._keep_key(config)
+            self._store_plain_key(config)
             self._changed()
-        elif self._due(config):
+        elif self._renewal_due(config):
             await self._new_certificate(role)
             self._changed()
         elif self._node is not None:
             await asyncio.to_thread(daemons.follow_role, config, only_if_needed=True)
 
     @staticmethod
-    def _keep_key(config: NodeConfig) -> None:
+    def _store_plain_key(config: NodeConfig) -> None:
         """Store the node's private key unencrypted, as a worker needs it: autolock applies only to managers."""
         if config.role == "worker":
             keep_node_key(config.certs / "node.key")
@@ -132,17 +132,17 @@ class Identity:
         )
         return True
 
-    def _due(self, config: NodeConfig) -> bool:
+    def _renewal_due(self, config: NodeConfig) -> bool:
         cert = config.cert("node.pem")
         who = pki.identity(cert)
         wanted = self._node.certificate_wanted if self._node is not None else ""
         if wanted and pki.issuer_id(cert, config.cert("ca.pem")) != wanted:
             return True
-        if self._elsewhere(config, cert) or self._void(who, config.role):
+        if self._address_changed(config, cert) or self._is_obsolete(who, config.role):
             return True
-        return self._clock.now() >= pki.renewal_time(who, self._chance)
+        return self._clock.now() >= pki.renewal_time(who, self._jitter)
 
-    def _elsewhere(self, config: NodeConfig, cert: bytes) -> bool:
+    def _address_changed(self, config: NodeConfig, cert: bytes) -> bool:
         """Return whether this manager's certificate must be renewed because it lacks the node's new address.
 
         The other managers' etcd would reject connections from that address. Renewal is requested only after
@@ -154,11 +154,11 @@ class Identity:
         return (
             config.role == "manager"
             and known
-            and self._named != address
+            and self._certified_address != address
             and address not in pki.names_in(cert)
         )
 
-    def _void(self, who: pki.Identity, role: str) -> bool:
+    def _is_obsolete(self, who: pki.Identity, role: str) -> bool:
         """Return whether this node's certificate is for the wrong role, or is no longer the one that the
         managers accept.
 
@@ -177,7 +177,7 @@ class Identity:
         if answer.role != role:
             raise Unavailable(f"the managers issued a certificate for a {answer.role}, not a {role}")
         write_private(config.certs / "node.pem", answer.cert.encode())
-        self._named = config.advertise_addr
+        self._certified_address = config.advertise_addr
         if self._node is not None:
             serial = pki.identity(answer.cert.encode()).serial
             self._node = replace(self._node, certificate_serial=serial)
@@ -213,12 +213,12 @@ def _store_roots(config: NodeConfig, roots: bytes) -> str:
     return "" if trusted == roots else trusted.decode()
 
 
-async def keep_known(session: Session, config: Callable[[], NodeConfig]) -> None:
+async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeConfig]) -> None:
     """Reconnect whenever this node's certificate or trusted roots differ from what it reported to the managers.
 
     A root CA rotation waits for that report. The comparison is with the reported values, not with those of the previous
     check, because they may have changed and changed back in between."""
     while True:
-        await asyncio.sleep(in_step(KNOWN_PERIOD))
+        await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))
         if session.reported is not None and with_trust(session.reported, config()) != session.reported:
             session.reconnect()

@@ -36,7 +36,7 @@ from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.health.report import HealthMonitor
 from node_agent.health.usage import MachineUsage
-from node_agent.identity import Identity, keep_known, with_trust
+from node_agent.identity import Identity, reconnect_on_trust_change, with_trust
 from node_agent.images.buildah import Images
 from node_agent.images.direct import DirectImages
 from node_agent.interfaces import Paths
@@ -44,7 +44,7 @@ from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
-from node_agent.peer_transfer import Direct
+from node_agent.peer_transfer import PeerTransfers
 from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
@@ -52,7 +52,7 @@ from node_agent.sandbox.builds import SandboxedBuilds
 from node_agent.sandbox.limits import BuildCgroups, Limits
 from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
-from node_agent.stream_handlers import Answers
+from node_agent.stream_handlers import StreamHandlers
 from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.volumes import disk
@@ -95,7 +95,7 @@ HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
 """Seconds after which the WireGuard key is replaced. Swarm's keys for encrypted networks have the same lifetime."""
-LACK_PAUSE = 1.0
+RESOURCE_RETRY_DELAY = 1.0
 """Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]
 
@@ -153,7 +153,7 @@ class Agent:
             no_proxy=config.no_proxy,
         )
         self._images = Images(self._paths, access=access, clock=self._clock)
-        self._direct = Direct(config.certs, self._data_path, self._clock)
+        self._direct = PeerTransfers(config.certs, self._data_path, self._clock)
         self._direct_images = DirectImages(self._direct)
         self._storage = Storage(self._paths, node, self._clock)
         self._network = NetworkManager(
@@ -229,7 +229,7 @@ class Agent:
                 self._storage,
                 self._health.examine,
             ).handlers(),
-            NodeCommands(self._config, self._keep, self._network).handlers(),
+            NodeCommands(self._config, self._save_settings, self._network).handlers(),
             ProxyCommands(self._paths.access_log).handlers(),
             ContainerCommands(
                 self._storage,
@@ -242,11 +242,11 @@ class Agent:
         )
         session = Session(
             worker=self._worker,
-            answerer=Answers(self._runtime, self._logs, commands, self._worker.added_groups),
+            answerer=StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups),
             outbox=self._outbox,
             managers=self._config.managers,
             tls=self._tls,
-            describe=self._described,
+            describe=self._describe,
             stats=self._stats,
             machine_stats=MachineUsage(self._config.state).sample,
             proxy_reports=self._proxy.reports,
@@ -263,7 +263,7 @@ class Agent:
         )
         self._identity = Identity(
             config=lambda: self._config,
-            take_role=lambda role: self._keep(role=role),
+            take_role=lambda role: self._save_settings(role=role),
             renew=session.renew,
             changed=session.reconnect,
             clock=self._clock,
@@ -280,7 +280,7 @@ class Agent:
         return TLS(self._config.cert("ca.pem"), self._config.cert("node.pem"), self._config.cert("node.key"))
 
     def _remember_managers(self, managers: Sequence[str]) -> None:
-        self._keep(managers=tuple(managers))
+        self._save_settings(managers=tuple(managers))
 
     def _on_node(self, node: Node | None, roots: str) -> None:
         self._identity.receive(node, roots)
@@ -289,7 +289,7 @@ class Agent:
 
     def _on_data_port(self, port: int) -> None:
         if port != self._config.data_path_port:
-            self._keep(data_path_port=port)
+            self._save_settings(data_path_port=port)
             self._other_port.set()
 
     async def _follow_managers(self) -> None:
@@ -308,11 +308,11 @@ class Agent:
         while True:
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
             previous, found = found, {}
-            if not address_change.is_here(self._config.data_path_addr):
+            if not address_change.is_local_address(self._config.data_path_addr):
                 found = await asyncio.to_thread(address_change.other_addresses, self._config)
             confirmations = confirmations + 1 if found and found == previous else 0
             if confirmations >= address_change.CONFIRMATIONS[self._config.role]:
-                self._keep(**found)
+                self._save_settings(**found)
                 address_change.restart_daemons(self._config)
 
     async def _follow_port(self) -> None:
@@ -322,7 +322,7 @@ class Agent:
             self._other_port.clear()
             await self._network.use_port(self._config.data_path_port)
 
-    def _described(self) -> NodeDescription:
+    def _describe(self) -> NodeDescription:
         """Return the node's current description, including its certificate, subnets and volumes."""
         return replace(
             with_trust(self._description, self._config),
@@ -335,7 +335,7 @@ class Agent:
             volume_reflinks=disk.has_reflinks(self._paths.state / "volumes"),
         )
 
-    def _keep(self, **changes: Any) -> None:
+    def _save_settings(self, **changes: Any) -> None:
         """Save node settings that changed at run time (typed `Any` because their types differ).
 
         If the settings file is damaged, it is replaced with the agent's current settings.
@@ -430,16 +430,16 @@ class Agent:
                     lambda: self._follow_machine(session),
                     lambda: self._follow_subnets(session),
                     lambda: self._follow_health(session),
-                    lambda: keep_known(session, lambda: self._config),
+                    lambda: reconnect_on_trust_change(session, lambda: self._config),
                 ]
                 if self._config.service_manager == "supervisor":
                     parts.append(lambda: supervisor.keep(self._config.state, self._config.run))
                 async with asyncio.TaskGroup() as group:
-                    work = [group.create_task(lasting(part)) for part in parts]
+                    work = [group.create_task(restart_on_resource_error(part)) for part in parts]
                     await stop.wait()
-                    if await shutdown.machine_stops():
+                    if await shutdown.is_shutting_down():
                         log.info("the machine is shutting down: stopping its containers")
-                        await shutdown.end_containers(self._worker, session)
+                        await shutdown.stop_containers(self._worker, session)
                     else:
                         await session.announce_restart()
                     for task in work:
@@ -541,7 +541,7 @@ class Agent:
             await asyncio.to_thread(shutil.rmtree, self._paths.state, True)
 
 
-async def lasting(part: Part) -> None:
+async def restart_on_resource_error(part: Part) -> None:
     """Run an agent loop, and restart it whenever it fails because the machine ran out of a resource."""
     while True:
         try:
@@ -553,7 +553,7 @@ async def lasting(part: Part) -> None:
                 "the node ran out of file descriptors, processes, memory or disk space; will retry: %s",
                 next(telemetry.leaves(group)),
             )
-        await asyncio.sleep(LACK_PAUSE)
+        await asyncio.sleep(RESOURCE_RETRY_DELAY)
 
 
 def main() -> int:

@@ -31,12 +31,13 @@ from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)
 
-REACH = 1.0
-"""Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `AGAIN` seconds."""
-AGAIN = 600.0
-EARLY = 3.0
+CONNECT_TIMEOUT = 1.0
+"""Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `RETRY_AFTER`
+seconds."""
+RETRY_AFTER = 600.0
+EXPECT_TIMEOUT = 3.0
 """Seconds that a sender may arrive before its transfer is expected: the manager instructs both nodes at once."""
-MOST = 16
+MAX_CONNECTIONS = 16
 """Maximum number of concurrent connections."""
 ANY_NODE = "*"
 """As `ExpectedTransfer.node`, lets any node of the cluster send the transfer. Its `number` must then be a secret."""
@@ -44,7 +45,7 @@ _BLOCK = 256 * 1024
 _PIPE = 1 << 20
 _SET_PIPE_SIZE = 1031
 """F_SETPIPE_SZ of fcntl(2)."""
-_MOST_LINE = 4096
+_MAX_LINE = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,22 +66,22 @@ class Target:
     """Address and port."""
 
 
-class Direct:
+class PeerTransfers:
     """This node's end of direct transfers."""
 
     def __init__(self, certs: Path, place: Callable[[], tuple[str, int]], clock: Clock) -> None:
         """`certs` is the node's certificate directory. `place` returns the address and port at which others reach
         it."""
         self._certs = certs
-        self._place = place
+        self._local_address = place
         self._clock = clock
-        self._threads = ThreadPoolExecutor(MOST, "volume")
+        self._threads = ThreadPoolExecutor(MAX_CONNECTIONS, "volume")
         self._expected: dict[ExpectedTransfer, asyncio.Future[ssl.SSLSocket]] = {}
         self._announced = asyncio.Event()
         """Set when a transfer is added to `_expected`."""
         self._listening = Background()
         """Runs the listener while any transfer is expected."""
-        self._unreached: dict[str, float] = {}
+        self._last_failure: dict[str, float] = {}
         """By address: the time of the last failed connection attempt."""
 
     # ------------------------------------------------------------------------------ receiving
@@ -103,7 +104,7 @@ class Direct:
                 await self._listening.end()
 
     async def _listen(self) -> None:
-        address, port = self._place()
+        address, port = self._local_address()
         family = socket.AF_INET6 if ":" in address else socket.AF_INET
         try:
             listener = socket.create_server((address, port), family=family)
@@ -132,7 +133,7 @@ class Direct:
             coming = from_any
         with ExitStack() as refuse:
             refuse.callback(connection.close)
-            await within(EARLY, self._until_expected(coming))
+            await within(EXPECT_TIMEOUT, self._wait_until_expected(coming))
             arrival = self._expected.get(coming)
             if arrival is None or arrival.done():
                 log.info("refused an unexpected transfer of %s from node %s", coming.name, coming.node)
@@ -140,7 +141,7 @@ class Direct:
                 arrival.set_result(connection)
                 refuse.pop_all()
 
-    async def _until_expected(self, coming: ExpectedTransfer) -> None:
+    async def _wait_until_expected(self, coming: ExpectedTransfer) -> None:
         while coming not in self._expected:
             self._announced.clear()
             await self._announced.wait()
@@ -148,7 +149,7 @@ class Direct:
     def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, ExpectedTransfer]:
         """Accept TLS and read the header line. The sender's identity comes from its certificate, not from the
         header."""
-        caller.settimeout(REACH * 5)
+        caller.settimeout(CONNECT_TIMEOUT * 5)
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         connection = context.wrap_socket(caller, server_side=True, suppress_ragged_eofs=False)
         try:
@@ -164,7 +165,7 @@ class Direct:
             connection.close()
             raise
 
-    async def take(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
+    async def receive(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
         """Receive a volume. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
         out, into = os.pipe()
         named = asyncio.Event()
@@ -177,7 +178,7 @@ class Direct:
                 _receive(connection, archive, receiver.require_space)
 
         with FileIO(out) as archive:
-            async with _moving(self._threads, move, connection) as moving:
+            async with _transfer_thread(self._threads, move, connection) as moving:
                 await _unless_broken(moving, named.wait())
                 await receiver.remove()
                 await _unless_broken(moving, receiver.extract(archive))
@@ -185,22 +186,22 @@ class Direct:
 
     # ------------------------------------------------------------------------------ sending
 
-    async def reach(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
+    async def connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
         """Connect to a node that expects a transfer. Returns None if it is unreachable."""
-        if self._clock.monotonic() - self._unreached.get(to.at, -AGAIN) < AGAIN:
+        if self._clock.monotonic() - self._last_failure.get(to.at, -RETRY_AFTER) < RETRY_AFTER:
             return None
         try:
             return await asyncio.to_thread(self._connect, to, name, number)
         except (OSError, ValueError) as error:
             log.info("%s is transferred through the managers: %s: %s", name, to.at, error)
-            self._unreached[to.at] = self._clock.monotonic()
+            self._last_failure[to.at] = self._clock.monotonic()
             return None
 
     def _connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket:
         address, _, port = to.at.rpartition(":")
         context = self._context(ssl.PROTOCOL_TLS_CLIENT)
         with _call(address.strip("[]"), int(port)) as caller:
-            caller.settimeout(REACH * 5)
+            caller.settimeout(CONNECT_TIMEOUT * 5)
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:
             connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")
@@ -223,7 +224,7 @@ class Direct:
                     connection.unwrap()
 
         with FileIO(into, "w") as archive:
-            async with _moving(self._threads, move, connection) as moving:
+            async with _transfer_thread(self._threads, move, connection) as moving:
                 await _unless_broken(moving, sender.write(made, archive))
                 whole.set()
                 archive.close()
@@ -240,7 +241,7 @@ class Direct:
 
 
 @asynccontextmanager
-async def _moving(
+async def _transfer_thread(
     threads: Executor, work: Callable[[], None], connection: ssl.SSLSocket
 ) -> AsyncGenerator[asyncio.Future[None]]:
     """Run `work` in a thread that owns and closes the connection. Leaving the block early shuts the connection down,
@@ -274,10 +275,10 @@ def _run_transfer(work: Callable[[], None]) -> None:
 
 def _call(address: str, port: int) -> socket.socket:
     """Connect, retrying briefly when refused: the other node may be about to start listening."""
-    end = time.monotonic() + REACH
+    end = time.monotonic() + CONNECT_TIMEOUT
     while True:
         try:
-            return socket.create_connection((address, port), REACH)
+            return socket.create_connection((address, port), CONNECT_TIMEOUT)
         except ConnectionRefusedError:
             if time.monotonic() > end:
                 raise
@@ -297,7 +298,7 @@ def _use_keepalive(caller: socket.socket) -> None:
 def _line(connection: ssl.SSLSocket) -> bytes:
     """Read one line and return it without the line feed."""
     found = b""
-    while len(found) < _MOST_LINE:
+    while len(found) < _MAX_LINE:
         byte = connection.recv(1)
         if byte in (b"", b"\n"):
             return found

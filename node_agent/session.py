@@ -52,13 +52,13 @@ from pyswarm.transport.rpc import TLS, Stub, channel
 log = logging.getLogger(__name__)
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 8.0
-LASTED = 1.0
+MIN_STABLE_SESSION = 1.0
 """After a session that lasted this many seconds, the search for the leader starts again immediately. After a
 shorter one, the agent backs off.
 """
 STATUS_BATCH = 0.005
 """Seconds that a status report waits to be batched with others."""
-PASSING_BATCH = 0.1
+INTERMEDIATE_BATCH = 0.1
 """Seconds that a report of a state before RUNNING waits to be batched, since such states are only displayed.
 Most tasks are running by then, so a start costs one report, one store write and one update of the nodes'
 network tables.
@@ -71,7 +71,7 @@ MANAGER_TIMEOUT = 10.0
 """Seconds to wait for a manager's first response before trying the next manager."""
 
 
-class Assignee(Protocol):
+class AssignmentHandler(Protocol):
     """The receiver of the tasks, secrets and network tables that the managers assign to this node.
 
     The worker implements it.
@@ -90,7 +90,7 @@ class Assignee(Protocol):
         ...
 
 
-class Answerer(Protocol):
+class RequestHandler(Protocol):
     """Serves the requests that managers send to this node (`Demand`): logs, exec and node commands."""
 
     def answer(self, demand: Demand, inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[AnswerMessage]: ...
@@ -101,25 +101,25 @@ class Outbox:
 
     def __init__(self) -> None:
         self._pending: dict[str, TaskStatus] = {}
-        self._filled = asyncio.Event()
-        self._pressing = asyncio.Event()
+        self._not_empty = asyncio.Event()
+        self._urgent = asyncio.Event()
         """Set when a pending status report may require action from the managers, so that it is not delayed for long."""
         self._empty = asyncio.Event()
         self._empty.set()
 
     def put(self, update: TaskStatusUpdate) -> None:
         self._pending[update.task_id] = update.status
-        self._filled.set()
+        self._not_empty.set()
         self._empty.clear()
         if update.status.state >= TaskState.RUNNING or update.status.started_at:
-            self._pressing.set()
+            self._urgent.set()
 
     async def batch(self) -> tuple[TaskStatusUpdate, ...]:
         """Wait for a report, allow a short time for more to arrive, and return all pending reports."""
-        await self._filled.wait()
-        await _at_most(PASSING_BATCH, self._pressing.wait())
+        await self._not_empty.wait()
+        await _wait_with_timeout(INTERMEDIATE_BATCH, self._urgent.wait())
         await asyncio.sleep(STATUS_BATCH)
-        self._pressing.clear()
+        self._urgent.clear()
         return tuple(TaskStatusUpdate(task_id=id, status=status) for id, status in self._pending.items())
 
     def confirm(self, batch: Sequence[TaskStatusUpdate]) -> None:
@@ -128,7 +128,7 @@ class Outbox:
             if self._pending.get(update.task_id) is update.status:
                 del self._pending[update.task_id]
         if not self._pending:
-            self._filled.clear()
+            self._not_empty.clear()
             self._empty.set()
 
     async def confirmed(self) -> None:
@@ -142,8 +142,8 @@ class Session:
     def __init__(
         self,
         *,
-        worker: Assignee,
-        answerer: Answerer,
+        worker: AssignmentHandler,
+        answerer: RequestHandler,
         outbox: Outbox,
         managers: Sequence[str],
         tls: Callable[[], TLS],
@@ -171,7 +171,7 @@ class Session:
         `on_data_port`: called with the UDP port for overlay traffic between nodes.
         `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
-        self._answerer = answerer
+        self._request_handler = answerer
         self._outbox = outbox
         self._managers = list(managers)
         self._tls = tls
@@ -191,7 +191,7 @@ class Session:
         self._on_contact = on_contact
         self._current: tuple[Stub, str] | None = None
         """The connection and the session id, while a session is open."""
-        self._begun: float | None = None
+        self._accepted_at: float | None = None
         """The monotonic time at which the most recently tried manager accepted this node, or None if it refused."""
         self._reconnect_reason = ""
         """The reason for a requested reconnect, or "". A requested session starts without backoff."""
@@ -202,44 +202,47 @@ class Session:
         """Lower bound, in seconds, on how far this machine's clock is ahead of the manager's (behind, if negative)."""
         self.reported: NodeDescription | None = None
         """The node description last reported in the current session."""
-        self._going_down = False
-        self._warned = asyncio.Event()
+        self._shutting_down = False
+        self._shutdown_acknowledged = asyncio.Event()
         """Set once a manager has acknowledged that this machine is shutting down."""
-        self._left = False
+        self._shutdown_announced = False
         """Whether the node has told the managers that it is shutting down, so that no new session may start."""
         self._period = 1.0
         self._random = random.Random()
 
     async def run(self) -> None:
         backoff = BACKOFF_MIN
-        while not self._left:
+        while not self._shutdown_announced:
             started = self._clock.monotonic()
             self._reconnect_reason = ""
             reasons: list[PyswarmError] = []
-            search = LeaderSearch(self._known())
+            search = LeaderSearch(self._candidate_addresses())
             for manager in search:
-                self._begun = None
+                self._accepted_at = None
                 try:
                     await run_isolated(self._connect(manager))
                 except* PyswarmError as group:
-                    if self._begun is not None and self._clock.monotonic() - self._begun >= LASTED:
-                        search.lost(manager, self._known())
+                    if (
+                        self._accepted_at is not None
+                        and self._clock.monotonic() - self._accepted_at >= MIN_STABLE_SESSION
+                    ):
+                        search.lost(manager, self._candidate_addresses())
                         reasons.clear()
                     reasons.append(_reason(group))
                     search.refused(reasons[-1])
                     level = logging.INFO if self._reconnect_reason else logging.WARNING
                     log.log(level, "session with manager %s ended: %s", manager, reasons[-1])
-                if self._reconnect_reason or self._left:
+                if self._reconnect_reason or self._shutdown_announced:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
-            if reasons and not self._reconnect_reason and not self._left:
+            if reasons and not self._reconnect_reason and not self._shutdown_announced:
                 self._refused(next((each for each in reasons if isinstance(each, Removed)), reasons[0]))
             if self._clock.monotonic() - started > BACKOFF_MAX:
                 backoff = BACKOFF_MIN
             await asyncio.sleep(backoff * self._random.uniform(0.5, 1.0))
             backoff = min(backoff * 2, BACKOFF_MAX)
 
-    def _known(self) -> list[str]:
+    def _candidate_addresses(self) -> list[str]:
         """Return the manager addresses to try, in order: the list last received from the managers, then this
         node's own manager.
 
@@ -263,27 +266,27 @@ class Session:
                 data_path_addr=self._data_path_addr,
                 join_addr=join_addr,
                 api_addr=api_addr,
-                going_down=self._going_down,
+                going_down=self._shutting_down,
                 running_tasks=tuple(self._worker.running_tasks()),
             )
             stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))
             async with aclosing(stream) as messages:
-                first = await self._first(manager, messages)
-                self._take(first)
-                self._begun = self._clock.monotonic()
+                first = await self._first_message(manager, messages)
+                self._handle_session_message(first)
+                self._accepted_at = self._clock.monotonic()
                 self._on_contact()
                 log.info("registered with manager %s", manager)
                 self._registered(manager)
                 self.reported = request.description
                 if request.going_down:
-                    self._warned.set()
+                    self._shutdown_acknowledged.set()
                 await self._serve(stub, first, messages, self._ending, near=manager == api_addr)
         finally:
             self.reported = self._ending = None
             self._registered("")
             await connection.close(None)
 
-    async def _first(self, manager: str, messages: AsyncIterator[SessionMessage]) -> SessionMessage:
+    async def _first_message(self, manager: str, messages: AsyncIterator[SessionMessage]) -> SessionMessage:
         try:
             async with asyncio.timeout(MANAGER_TIMEOUT):
                 first = await anext(messages, None)
@@ -293,7 +296,7 @@ class Session:
             raise Unavailable(f"manager {manager} closed the session before sending its first message")
         return first
 
-    def _take(self, message: SessionMessage) -> None:
+    def _handle_session_message(self, message: SessionMessage) -> None:
         self._period = message.heartbeat_period
         if message.managers and list(message.managers) != self._managers:
             self._managers = list(message.managers)
@@ -335,20 +338,20 @@ class Session:
 
     async def announce_restart(self) -> None:
         """Tell the managers that the agent is about to exit and leaves its containers running."""
-        await _at_most(SHUTDOWN_ACK_TIMEOUT, self.heartbeat(restarting=True))
+        await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self.heartbeat(restarting=True))
 
-    async def go_down(self) -> None:
+    async def announce_shutdown(self) -> None:
         """Notify the managers that this machine is shutting down, and wait for their response or a timeout."""
-        self._going_down = True
+        self._shutting_down = True
         self.reconnect("this machine is shutting down")
-        await _at_most(SHUTDOWN_ACK_TIMEOUT, self._warned.wait())
+        await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self._shutdown_acknowledged.wait())
 
     async def leave(self) -> None:
         """Send the pending status reports, notify the managers that nothing runs on this node any more, and
         make `run` return.
         """
-        await _at_most(SHUTDOWN_ACK_TIMEOUT, self._outbox.confirmed())
-        self._left = True
+        await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self._outbox.confirmed())
+        self._shutdown_announced = True
         if self._current is not None:
             with suppress(PyswarmError):
                 await self._current[0].unary("Dispatcher.Leave", Empty())
@@ -371,7 +374,7 @@ class Session:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._until_reconnect(ending))
                 group.create_task(self._watch_session(messages))
-                group.create_task(self._beat(stub, session, near=near))
+                group.create_task(self._send_heartbeats(stub, session, near=near))
                 group.create_task(self._assignments(stub, session))
                 group.create_task(self._report(stub, session))
                 group.create_task(self._report_stats(stub, session))
@@ -410,10 +413,10 @@ class Session:
 
     async def _watch_session(self, messages: AsyncIterator[SessionMessage]) -> None:
         async for message in messages:
-            self._take(message)
+            self._handle_session_message(message)
         raise Unavailable("the manager ended the session")
 
-    async def _beat(self, stub: Stub, session: str, *, near: bool) -> None:
+    async def _send_heartbeats(self, stub: Stub, session: str, *, near: bool) -> None:
         """Send heartbeats to the manager.
 
         If the manager is on this machine (`near`), align them with its own timers; otherwise add jitter, so
@@ -489,10 +492,10 @@ class Session:
         demands: AsyncIterator[Demand] = stub.stream("Dispatcher.Listen", ListenRequest(session_id=session))
         async with asyncio.TaskGroup() as group:
             async for demand in demands:
-                group.create_task(self._answer(stub, demand))
+                group.create_task(self._serve_request(stub, demand))
             raise Unavailable("the manager closed the request stream")
 
-    async def _answer(self, stub: Stub, demand: Demand) -> None:
+    async def _serve_request(self, stub: Stub, demand: Demand) -> None:
         """Serve one request from the manager (logs, exec or a node command).
 
         A failure affects only that request, not the session.
@@ -502,7 +505,7 @@ class Session:
         async def answers() -> AsyncIterator[AnswerMessage]:
             try:
                 yield AnswerMessage(demand_id=demand.id)
-                async for message in self._answerer.answer(demand, inputs):
+                async for message in self._request_handler.answer(demand, inputs):
                     yield message
             finally:
                 inputs.close()
@@ -522,16 +525,16 @@ class Inputs:
 
     def __init__(self, size: int = 64) -> None:
         self._size = size
-        self._held: deque[AnswerInput] = deque()
+        self._messages: deque[AnswerInput] = deque()
         self._changed = asyncio.Event()
         self._closed = False
 
     async def put(self, message: AnswerInput) -> None:
         """Queue a message, waiting while the queue is full. Drops the message if the queue is closed."""
-        while len(self._held) >= self._size and not self._closed:
+        while len(self._messages) >= self._size and not self._closed:
             await self._changed.wait()
         if not self._closed:
-            self._held.append(message)
+            self._messages.append(message)
             self._notify_waiters()
 
     def close(self) -> None:
@@ -542,19 +545,19 @@ class Inputs:
         return self
 
     async def __anext__(self) -> AnswerInput:
-        while not self._held and not self._closed:
+        while not self._messages and not self._closed:
             await self._changed.wait()
-        if not self._held:
+        if not self._messages:
             raise StopAsyncIteration
         self._notify_waiters()
-        return self._held.popleft()
+        return self._messages.popleft()
 
     def _notify_waiters(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
 
 
-async def _at_most(seconds: float, event: Awaitable[object]) -> None:
+async def _wait_with_timeout(seconds: float, event: Awaitable[object]) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event

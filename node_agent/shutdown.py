@@ -17,11 +17,11 @@ from node_agent.worker import Worker
 from pyswarm.concurrency import run_concurrently
 from pyswarm.host.daemons import systemd_runs
 
-_PROMISE = 60
+_TIMEOUT_EXTENSION = 60
 """Seconds by which each of the repeated requests extends systemd's stop timeout."""
 
 
-async def machine_stops() -> bool:
+async def is_shutting_down() -> bool:
     """Return whether systemd reports that the whole machine is shutting down, not just the agent."""
     if not systemd_runs():
         return False
@@ -31,20 +31,20 @@ async def machine_stops() -> bool:
     return asked.stdout.strip() == "stopping"
 
 
-async def end_containers(worker: Worker, session: Session) -> None:
+async def stop_containers(worker: Worker, session: Session) -> None:
     """Ask the managers to reschedule this node's tasks, stop all containers, and report that they have stopped."""
-    async with run_concurrently(_have_systemd_wait()):
-        await session.go_down()
+    async with run_concurrently(_extend_stop_timeout()):
+        await session.announce_shutdown()
         await worker.shut_down()
         await session.leave()
 
 
-async def _have_systemd_wait() -> None:
+async def _extend_stop_timeout() -> None:
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return
     place = "\0" + address[1:] if address.startswith("@") else address
     while True:
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as stream:
-            stream.sendto(f"EXTEND_TIMEOUT_USEC={_PROMISE * 1_000_000}".encode(), place)
-        await asyncio.sleep(_PROMISE / 3)
+            stream.sendto(f"EXTEND_TIMEOUT_USEC={_TIMEOUT_EXTENSION * 1_000_000}".encode(), place)
+        await asyncio.sleep(_TIMEOUT_EXTENSION / 3)

@@ -32,7 +32,7 @@ BATCHES = 8
 """Number of line batches buffered for a slow reader."""
 
 
-class Answers:
+class StreamHandlers:
     """Serves the managers' requests for task logs, exec and node commands on this node."""
 
     def __init__(

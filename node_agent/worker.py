@@ -25,9 +25,9 @@ from node_agent.interfaces import (
 )
 from node_agent.task import lifecycle, preflight
 from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
-from node_agent.task.lifecycle import Stopping
+from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.offline_restart import ManagerLink
-from node_agent.task.records import Records, Remembered
+from node_agent.task.records import Records, SavedTask
 from node_agent.task.supervisor import STOP_PER_SPEC, Supervisor, attempt
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
@@ -106,11 +106,11 @@ class Worker:
         """The images that were in use when unused images were last unmounted. None before the first time,
         when a previous agent's images may still be mounted.
         """
-        self._going_down = False
+        self._shutting_down = False
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
         """Set, and then replaced, each time the containers' networks have been updated."""
-        self._left = asyncio.Event()
+        self._task_removed = asyncio.Event()
         """Set, and then replaced, whenever a task has been removed completely."""
         self._group = asyncio.TaskGroup()
         self._running: set[asyncio.Task[None]] = set()
@@ -196,26 +196,26 @@ class Worker:
         gone = set(assignments.removed_tasks)
         if assignments.complete:
             gone |= set(self._supervisors) - {task.id for task in assignments.tasks}
-        applied = await self._apply_network() and await self._proxy_settled(assignments)
+        applied = await self._apply_network() and await self._wait_for_proxy(assignments)
         await self._reconnect()
         for supervisor in self._supervisors.values():
-            if supervisor.walk is None and not self._going_down:
+            if supervisor.runner is None and not self._shutting_down:
                 self._start(supervisor)
         for task_id in sorted(gone & set(self._supervisors)):
             self._unassign(self._supervisors[task_id])
         for supervisor in self._supervisors.values():
-            self._notice(supervisor)
+            self._wake(supervisor)
         self._run_preflights(assignments.successors)
         if assignments.complete:
             await self._sweep()
         return applied
 
-    def set_stop_options(self, task_id: str, how: Stopping) -> None:
+    def set_stop_options(self, task_id: str, how: StopOverrides) -> None:
         """Set the signal and grace period for the task's next stop.
 
         Raises NotFound if the task is not running on this node.
         """
-        self.started(task_id).how_to_stop = how
+        self.started(task_id).stop_overrides = how
 
     def end(self, task_id: str, grace: float) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
@@ -223,15 +223,15 @@ class Worker:
         if supervisor.desired < TaskState.SHUTDOWN:
             _log.warning("stopping task %s: no manager has been reachable for too long (fencing)", task_id)
             own = supervisor.grace
-            supervisor.how_to_stop = Stopping(grace=min(grace, own) if own >= 0 else grace)
+            supervisor.stop_overrides = StopOverrides(grace=min(grace, own) if own >= 0 else grace)
             supervisor.desired = TaskState.SHUTDOWN
-            self._notice(supervisor)
+            self._wake(supervisor)
 
     def volumes(self) -> Collection[Volume]:
         """Return the volumes of this node's tasks, as sent by the managers."""
         return self._dependencies.volumes.values()
 
-    async def restart(self, task_id: str, how: Stopping = STOP_PER_SPEC) -> None:
+    async def restart(self, task_id: str, how: StopOverrides = STOP_PER_SPEC) -> None:
         """Restart a task's process in its container.
 
         Raises NotFound if the task is not running on this node.
@@ -265,11 +265,11 @@ class Worker:
 
     async def shut_down(self) -> None:
         """Stop every container as its service specifies, for a machine shutdown. No task starts afterwards."""
-        self._going_down = True
+        self._shutting_down = True
         for supervisor in self._supervisors.values():
             supervisor.desired = max(supervisor.desired, TaskState.SHUTDOWN)
-            self._notice(supervisor)
-        running = [each.walk for each in self._supervisors.values() if each.walk]
+            self._wake(supervisor)
+        running = [each.runner for each in self._supervisors.values() if each.runner]
         await asyncio.gather(*running, return_exceptions=True)
 
     def run_of(self, container: str) -> str:
@@ -283,8 +283,8 @@ class Worker:
         """Stop and remove every task and the network, because the node is leaving its cluster."""
         for supervisor in list(self._supervisors.values()):
             self._unassign(supervisor)
-            self._notice(supervisor)
-        running = [each.walk for each in self._supervisors.values() if each.walk]
+            self._wake(supervisor)
+        running = [each.runner for each in self._supervisors.values() if each.runner]
         await asyncio.gather(*running, return_exceptions=True)
         await self._sweep()
         await self._images.release(())
@@ -372,14 +372,14 @@ class Worker:
         supervisor.removed = True
         supervisor.desired = TaskState.REMOVE
 
-    def _notice(self, supervisor: Supervisor) -> None:
+    def _wake(self, supervisor: Supervisor) -> None:
         """Notify a supervisor that its desired state may have changed."""
-        supervisor.notice()
-        if supervisor.removed and (supervisor.walk is None or supervisor.walk.done()):
+        supervisor.wake()
+        if supervisor.removed and (supervisor.runner is None or supervisor.runner.done()):
             self._start(supervisor)
 
     def _start(self, supervisor: Supervisor) -> None:
-        supervisor.walk = self._spawn(self._supervise(supervisor), f"task {supervisor.id}")
+        supervisor.runner = self._spawn(self._supervise(supervisor), f"task {supervisor.id}")
 
     async def _supervise(self, supervisor: Supervisor) -> None:
         """Run the supervisor until the task ends, and remove the task if it is no longer assigned."""
@@ -407,7 +407,7 @@ class Worker:
             self._proxy.take(self._dependencies.tables.proxy)
         return True
 
-    async def _proxy_settled(self, assignments: Assignments) -> bool:
+    async def _wait_for_proxy(self, assignments: Assignments) -> bool:
         """If a task is about to stop, on any node, wait until this node's HTTP proxy has stopped sending
         requests to it.
         """
@@ -460,14 +460,14 @@ class Worker:
         if kept is not None:
             self._take_over(kept)
         for task_id, remembered in self._records.load().items():
-            self._supervisors[task_id] = await self._adopted(remembered, task_id in running)
+            self._supervisors[task_id] = await self._adopt_task(remembered, task_id in running)
         if self._supervisors or self._dependencies.tables.proxy.services:
             await self._apply_network()
         for supervisor in list(self._supervisors.values()):
             self._start(supervisor)
         self._leftovers -= set(self._supervisors)
 
-    async def _adopted(self, remembered: Remembered, exists: bool) -> Supervisor:
+    async def _adopt_task(self, remembered: SavedTask, exists: bool) -> Supervisor:
         status = remembered.status
         self._paths.restarting(remembered.task.id).unlink(missing_ok=True)  # left by an agent that was killed
         container: lifecycle.Container = "absent"
@@ -496,7 +496,7 @@ class Worker:
                 while any(
                     id in owners or each.task.layer in owners for id, each in self._supervisors.items()
                 ):
-                    await self._left.wait()
+                    await self._task_removed.wait()
 
     async def _forget(self, supervisor: Supervisor) -> None:
         await attempt("delete its files", supervisor.id, self._storage.forget(supervisor.id))
@@ -506,8 +506,8 @@ class Worker:
             await attempt("delete its container's files", supervisor.id, self._storage.forget(layer))
         if self._supervisors.get(supervisor.id) is supervisor:
             del self._supervisors[supervisor.id]
-        self._left.set()
-        self._left = asyncio.Event()
+        self._task_removed.set()
+        self._task_removed = asyncio.Event()
 
     # ------------------------------------------------------------------------------------ in the background
 
@@ -548,5 +548,5 @@ class Worker:
         while True:
             await self._unsaved.wait()
             self._unsaved.clear()
-            self._records.save_assignment(self._dependencies.whole())
+            self._records.save_assignment(self._dependencies.as_assignments())
             await asyncio.sleep(0.5)

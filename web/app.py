@@ -36,7 +36,7 @@ from web import (
     volumes,
 )
 from web.auth import Authenticator
-from web.request import Call, Route, answer, read_object, refusal
+from web.request import Call, Route, error_response, json_response, read_object
 
 log = logging.getLogger(__name__)
 
@@ -73,7 +73,7 @@ ROUTES: tuple[Route, ...] = (
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here) -> web.Application:
+def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.loopback_only) -> web.Application:
     """Create the application. `auth` authenticates users, and `hosts` accepts or rejects the Host header."""
 
     @web.middleware
@@ -82,14 +82,14 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here
             csrf.check(request, hosts)
             return await handler(request)
         except PyswarmError as error:
-            return refusal(http_status(error), str(error))
+            return error_response(http_status(error), str(error))
         except web.HTTPException as error:
-            return refusal(error.status, error.reason)
+            return error_response(error.status, error.reason)
         except (ConnectionResetError, asyncio.CancelledError):
             raise
         except Exception as error:
             log.exception("%s %s failed", request.method, request.path)
-            return refusal(500, f"{type(error).__name__}: {error}")
+            return error_response(500, f"{type(error).__name__}: {error}")
 
     app = web.Application(middlewares=[guarded], client_max_size=MAX_JSON)
     app.on_response_prepare.append(_add_headers)
@@ -117,14 +117,14 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
         session = request.cookies.get(cookie(request), "")
         user = await auth.user(session)
         if user is None:
-            return refusal(401, "you are not signed in", auth=auth.kind)
+            return error_response(401, "you are not signed in", auth=auth.kind)
         try:
             if not user.may(route.needs):
                 raise PermissionDenied(f"you need the {route.needs} role; your role is {user.role}")
             return await route.handler(Call(request, user, auth, clock))
         except PermissionDenied:
             if await auth.user(session, refresh=True) is None:
-                return refusal(401, "your session has ended", auth=auth.kind)
+                return error_response(401, "your session has ended", auth=auth.kind)
             raise
 
     return handle
@@ -140,7 +140,7 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
         if not all(isinstance(value, str) for value in given.values()):
             raise PermissionDenied("the name and password must be strings")
         session = await auth.sign_in(cast("Mapping[str, str]", given), request.remote or "")
-        response = answer({})
+        response = json_response({})
         response.set_cookie(
             cookie(request), session, httponly=True, samesite="Strict", secure=request.secure, path="/"
         )
@@ -148,7 +148,7 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
 
     async def sign_out(request: web.Request) -> web.StreamResponse:
         await auth.sign_out(request.cookies.get(cookie(request), ""))
-        response = answer({})
+        response = json_response({})
         response.del_cookie(cookie(request), path="/", secure=request.secure)
         return response
 
@@ -161,14 +161,14 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
 async def _renew(call: Call) -> web.StreamResponse:
     """The browser reports that the user is active. Its own requests and open streams do not count as activity."""
     await call.client.renew_session()
-    return answer({})
+    return json_response({})
 
 
 async def _session(call: Call) -> web.StreamResponse:
     user = call.user
     call.request.app[state.KEY].of(user).begin()
     info = await call.client.info()
-    return answer(
+    return json_response(
         {
             "person": {"name": user.name, "role": user.role, "stacks": list(user.stacks)},
             "cluster": {
@@ -192,7 +192,7 @@ async def _page(request: web.Request) -> web.StreamResponse:
 
 
 async def _unknown_api_path(request: web.Request) -> web.StreamResponse:
-    return refusal(404, f"no such API path: {request.path}")
+    return error_response(404, f"no such API path: {request.path}")
 
 
 async def _add_headers(request: web.Request, response: web.StreamResponse) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-PLACE = Path(__file__).parent / "static"
+STATIC_DIR = Path(__file__).parent / "static"
 TYPES: Mapping[str, str] = {
     ".css": "text/css",
     ".html": "text/html",
@@ -38,8 +38,8 @@ def _asset(place: Path, changed: int) -> Asset:
 
 def served(request: web.Request, name: str) -> web.Response:
     """Serve a file from the `static` directory."""
-    place = PLACE / name
-    if place.parent != PLACE or place.suffix not in TYPES or not place.is_file():
+    place = STATIC_DIR / name
+    if place.parent != STATIC_DIR or place.suffix not in TYPES or not place.is_file():
         raise web.HTTPNotFound
     return sent(request, place)
 

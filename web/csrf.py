@@ -24,14 +24,14 @@ HEADERS: Mapping[str, str] = {
     "X-Frame-Options": "DENY",
 }
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_OWN = ("same-origin", "none")
+_TRUSTED_FETCH_SITES = ("same-origin", "none")
 """The values of Sec-Fetch-Site for requests from the web UI itself, or typed in by the user."""
 
 Hosts = Callable[[str], bool]
 """Returns whether the web UI is served under a host name."""
 
 
-def here(name: str) -> bool:
+def loopback_only(name: str) -> bool:
     """Accept loopback names. The port is not checked, because `ssh -L` may use a different one."""
     return name in LOOPBACK
 
@@ -54,7 +54,11 @@ def check(request: web.Request, hosts: Hosts) -> None:
     site = request.headers.get("Sec-Fetch-Site", "same-origin")
     origin = request.headers.get("Origin")
     changes = request.method not in ("GET", "HEAD") or "Upgrade" in request.headers
-    if site not in _OWN or (origin is None and changes) or (origin is not None and not _same(origin, host)):
+    if (
+        site not in _TRUSTED_FETCH_SITES
+        or (origin is None and changes)
+        or (origin is not None and not _same(origin, host))
+    ):
         raise PermissionDenied("the request came from another site")
 
 

@@ -25,17 +25,17 @@ from pyswarm.errors import Invalid
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from pyswarm.validation.stacks import action_line, check_name
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.errors import Problem
     from compose.project import Project
 
-HERE = "/.files-of-the-page"
+UPLOAD_DIR = "/.files-of-the-page"
 """The virtual directory that holds the uploaded files."""
-MOST_FILES = 200
-MOST_BYTES = 4 * 1024 * 1024
+MAX_FILES = 200
+MAX_BYTES = 4 * 1024 * 1024
 """The maximum total size of the files."""
 
 
@@ -51,12 +51,12 @@ class Submission:
     """Whether to resolve image tags to digests."""
     atomic: bool = False
     origin: StackSources | None = None
-    """For the edited files of a revision: how they were loaded then. Its `root` takes the place of HERE, so that
-    relative bind mounts keep their paths; nothing is read from there."""
+    """For the edited files of a revision: how they were loaded then. Its `root` takes the place of UPLOAD_DIR, so
+    that relative bind mounts keep their paths; nothing is read from there."""
 
     @property
     def root(self) -> str:
-        return self.origin.root if self.origin is not None else HERE
+        return self.origin.root if self.origin is not None else UPLOAD_DIR
 
 
 def read(body: Mapping[str, Any]) -> Submission:
@@ -64,11 +64,11 @@ def read(body: Mapping[str, Any]) -> Submission:
     files = body.get("files")
     if not isinstance(files, dict) or not files:
         raise Invalid("no file was uploaded")
-    if len(cast("dict[str, Any]", files)) > MOST_FILES:
-        raise Invalid(f"more than {MOST_FILES} files: use `pyswarm stack deploy` instead")
+    if len(cast("dict[str, Any]", files)) > MAX_FILES:
+        raise Invalid(f"more than {MAX_FILES} files: use `pyswarm stack deploy` instead")
     found = {_name(name): _content(name, value) for name, value in cast("dict[str, Any]", files).items()}
-    if sum(map(len, found.values())) > MOST_BYTES:
-        raise Invalid(f"the files are larger than {MOST_BYTES >> 20} MiB in total")
+    if sum(map(len, found.values())) > MAX_BYTES:
+        raise Invalid(f"the files are larger than {MAX_BYTES >> 20} MiB in total")
     main = body.get("main") or next(iter(found))
     if main not in found:
         raise Invalid(f"{main} is not among the files")
@@ -131,7 +131,7 @@ class Loaded:
     project: Project | None = None
     specs: StackSpecs | None = None
     sources: StackSources | None = None
-    root: str = HERE
+    root: str = UPLOAD_DIR
 
     @property
     def serialized(self) -> dict[str, Any]:
@@ -170,7 +170,7 @@ def load(given: Submission) -> Loaded:
         directory=posixpath.dirname(given.main), compose_files=(given.main,)
     )
     files = Recorder(Sent({path(name): data for name, data in given.files.items()}))
-    environ = {"HOME": f"{HERE}/~", "PWD": given.root, **origin.variables}
+    environ = {"HOME": f"{UPLOAD_DIR}/~", "PWD": given.root, **origin.variables}
     env_files = [path(name) for name in origin.env_files]
     found = Loaded(missing=missing, root=given.root)
     try:
@@ -204,10 +204,10 @@ def _relative_binds(project: Project) -> list[Problem]:
     for name, service in mapping(project.tree.get("services")).items():
         for index, mount in enumerate(sequence(service.get("volumes"))):
             source = mount.get("source")
-            if source is not None and source.text().startswith(HERE):
+            if source is not None and source.text().startswith(UPLOAD_DIR):
                 message = (
-                    f"{_short(source.text()) or '.'} is a relative bind mount, which does not work from the web UI: "
-                    "use an absolute path on the nodes, a volume or a config"
+                    f"{_strip_upload_dir(source.text()) or '.'} is a relative bind mount, which does not work "
+                    "from the web UI: use an absolute path on the nodes, a volume or a config"
                 )
                 found.append(Problem(message, *project.place("services", name, "volumes", index)))
     return found
@@ -225,10 +225,10 @@ def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
     ]
 
 
-_PREFIX = re.compile(re.escape(HERE).replace("/", "/?", 1) + "(?:/|$)")
+_PREFIX = re.compile(re.escape(UPLOAD_DIR).replace("/", "/?", 1) + "(?:/|$)")
 
 
-def _short(text: str) -> str:
+def _strip_upload_dir(text: str) -> str:
     """Remove the virtual directory from paths in a message."""
     return _PREFIX.sub("", text)
 
@@ -246,7 +246,7 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
         "line": position.line,
         "column": position.column,
         "path": problem.path,
-        "text": _short(problem.message + related),
+        "text": _strip_upload_dir(problem.message + related),
     }
 
 
@@ -256,7 +256,7 @@ def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
 async def check(call: Call) -> web.StreamResponse:
     """Return the errors with their lines. The browser calls this while the user types."""
     found = await asyncio.to_thread(load, read(await call.body()))
-    return answer(found.serialized)
+    return json_response(found.serialized)
 
 
 async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
@@ -265,7 +265,7 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
     check_name(given.stack)
     found = await asyncio.to_thread(load, given)
     if found.problems or found.specs is None:
-        raise Invalid("\n".join(_short(str(each)) for each in found.problems))
+        raise Invalid("\n".join(_strip_upload_dir(str(each)) for each in found.problems))
     return given, found, found.specs
 
 
@@ -288,7 +288,7 @@ async def plan(call: Call) -> web.StreamResponse:
     from web import planner
 
     meant = await planned(call.client, specs, given.prune, planner.plan, _request(given, found, specs))
-    return answer(
+    return json_response(
         {
             **found.serialized,
             **json.loads(render_json(meant.plan)),
@@ -309,7 +309,7 @@ async def deploy(call: Call) -> web.StreamResponse:
     await deployment.check(call.client, request, specs.external_volumes)
     done = await call.client.deploy(request)
     revision = done.stack_revision
-    return answer(
+    return json_response(
         {
             "actions": [line for line in map(action_line, done.actions) if line],
             "warnings": done.warnings,
@@ -331,11 +331,13 @@ class _Latest:
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         """See `pyswarm.status.convergence.wait.View`."""
-        self._publish({"services": [_shown(each) for each in found], "waiting": round(waiting)})
+        self._publish({"services": [_serialize_progress(each) for each in found], "waiting": round(waiting)})
 
     def finish(self, found: Sequence[Progress]) -> None:
         """See `pyswarm.status.convergence.wait.View`."""
-        self._publish({"services": [_shown(each) for each in found], "waiting": 0, "done": notes(found)})
+        self._publish(
+            {"services": [_serialize_progress(each) for each in found], "waiting": 0, "done": notes(found)}
+        )
 
     def _publish(self, message: dict[str, Any]) -> None:
         if message != self.message:
@@ -343,7 +345,7 @@ class _Latest:
             self.changed.set()
 
 
-def _shown(progress: Progress) -> dict[str, Any]:
+def _serialize_progress(progress: Progress) -> dict[str, Any]:
     return {
         "name": progress.name,
         "running": progress.running,

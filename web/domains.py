@@ -8,12 +8,12 @@ from aiohttp import web
 
 from pyswarm.api import Domain
 from pyswarm.status import domains as described
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def domains(call: Call) -> web.StreamResponse:
     now = call.clock.now()
-    return answer([_domain(each, now) for each in await call.client.domains()])
+    return json_response([_domain(each, now) for each in await call.client.domains()])
 
 
 def _domain(domain: Domain, now: float) -> Mapping[str, object]:
@@ -29,7 +29,7 @@ def _domain(domain: Domain, now: float) -> Mapping[str, object]:
 
 async def renew(call: Call) -> web.StreamResponse:
     await call.client.renew_certificate(call.part("host"))
-    return answer({})
+    return json_response({})
 
 
 ROUTES = (

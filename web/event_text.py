@@ -78,7 +78,7 @@ class EventFormatter:
                 if isinstance(node, Node)
                 else description
             )
-        return None if description is None else _line(event, obj.id, description, _about(obj))
+        return None if description is None else _line(event, obj.id, description, _related_objects(obj))
 
 
 def _line(event: EventMessage, id: str, description: Description, about: list[str]) -> dict[str, Any]:
@@ -94,7 +94,7 @@ def _line(event: EventMessage, id: str, description: Description, about: list[st
     }
 
 
-def _about(obj: Object) -> list[str]:
+def _related_objects(obj: Object) -> list[str]:
     """Return the service, node and stack that the event also belongs to, for filtering."""
     match obj:
         case Task():

@@ -8,7 +8,7 @@ from aiohttp import web
 
 from pyswarm.api import GitWebhookRequest
 from pyswarm.client import Client
-from web.request import BODY_TIMEOUT, answer
+from web.request import BODY_TIMEOUT, json_response
 
 MAX_BODY = 2 * 1024 * 1024
 
@@ -33,6 +33,6 @@ def add_route(app: web.Application, client: Client) -> None:
                 token=header("X-Gitlab-Token"),
             )
         )
-        return answer({}, 202)
+        return json_response({}, 202)
 
     app.router.add_post("/hooks/git/{stack:[A-Za-z0-9_.-]+}", receive)

@@ -9,15 +9,15 @@ from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 PROGRESS_PERIOD = 0.25
 """Seconds between two progress messages of a pull."""
 
 
 async def images(call: Call) -> web.StreamResponse:
-    found = await ask(call.client, ListImages(), node=(await call.named(Node)).id)
-    return answer(
+    found = await ask(call.client, ListImages(), node=(await call.get_object(Node)).id)
+    return json_response(
         [
             {
                 "id": each["Id"],
@@ -34,7 +34,9 @@ async def images(call: Call) -> web.StreamResponse:
 
 async def builds(call: Call) -> web.StreamResponse:
     shown = ("id", "image", "stack", "node_id", "started_at", "step", "last_line")
-    return answer([{name: getattr(each, name) for name in shown} for each in await call.client.builds()])
+    return json_response(
+        [{name: getattr(each, name) for name in shown} for each in await call.client.builds()]
+    )
 
 
 def _references(call: Call) -> tuple[str, ...]:
@@ -46,7 +48,7 @@ def _references(call: Call) -> tuple[str, ...]:
 
 async def pull(call: Call) -> web.StreamResponse:
     """Pull an image. The WebSocket gets the latest progress line as `step`, then `done`."""
-    request, node = PullImage(reference=_references(call)[0]), await call.named(Node)
+    request, node = PullImage(reference=_references(call)[0]), await call.get_object(Node)
     step = "Contacting the registry"
 
     def note(line: str) -> None:
@@ -65,14 +67,14 @@ async def pull(call: Call) -> web.StreamResponse:
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await ask(call.client, RemoveImages(references=_references(call)), node=(await call.named(Node)).id)
-    return answer({})
+    await ask(call.client, RemoveImages(references=_references(call)), node=(await call.get_object(Node)).id)
+    return json_response({})
 
 
 async def prune(call: Call) -> web.StreamResponse:
     """Remove the untagged images that no container uses."""
-    pruned = await ask(call.client, PruneImages(), node=(await call.named(Node)).id)
-    return answer({"reclaimed": pruned["reclaimed"]})
+    pruned = await ask(call.client, PruneImages(), node=(await call.get_object(Node)).id)
+    return json_response({"reclaimed": pruned["reclaimed"]})
 
 
 ROUTES = (

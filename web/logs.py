@@ -21,12 +21,12 @@ from pyswarm.errors import Invalid
 from pyswarm.logs.lines import Prefix, chosen, lines
 from pyswarm.objects import Task
 from pyswarm.status.convergence.wait import last_lines
-from web.request import Call, Route, Socket, answer
+from web.request import Call, Route, Socket, json_response
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-PAGE = 1_000
+PAGE_SIZE = 1_000
 """The approximate number of lines in a page of history."""
 MAX_READ = 50_000
 """The maximum number of lines to read for one page when few match the search."""
@@ -67,7 +67,7 @@ class Rows:
         return {"tasks": new, "rows": [part for row in rows for part in row]}
 
 
-async def _wanted(call: Call) -> LogsRequest:
+async def _logs_request(call: Call) -> LogsRequest:
     """Build the request for the services, tasks and stacks named by `of`; for all if there is none."""
     services, tasks = await chosen(call.client, call.texts("of"))
     if call.texts("of") and not services and not tasks:
@@ -89,30 +89,30 @@ def _number(call: Call, name: str) -> float:
 # ------------------------------------------------------------------------------------------- history
 
 
-async def past(call: Call) -> web.StreamResponse:
+async def history(call: Call) -> web.StreamResponse:
     """Return the last lines before the time `before`, filtered by `find`. The response's `before` is the cursor for
     the previous page, or null at the start of the logs."""
-    wanted, before = await _wanted(call), _number(call, "before")
+    wanted, before = await _logs_request(call), _number(call, "before")
     find = call.text("find").casefold()
     rows, warnings = Rows(), list[str]()
     found: list[Row] = []
     read, tail = 0, await _lines_per_task(call.client, wanted)
     while True:
-        piece = await _piece(call.client, wanted, before, tail)
+        piece = await _read_batch(call.client, wanted, before, tail)
         read += piece.read
         warnings += [each for each in piece.warnings if each not in warnings]
         mine = map(rows.of, piece.lines)
         found[:0] = [row for row in mine if find in row[3].casefold()] if find else mine
-        if piece.before is None or len(found) >= PAGE // 4 or read >= MAX_READ:
-            return answer({**rows.serialize(found), "before": piece.before, "warnings": warnings})
-        tail = tail * 2 if len(piece.lines) < PAGE // 4 else tail
+        if piece.before is None or len(found) >= PAGE_SIZE // 4 or read >= MAX_READ:
+            return json_response({**rows.serialize(found), "before": piece.before, "warnings": warnings})
+        tail = tail * 2 if len(piece.lines) < PAGE_SIZE // 4 else tail
         before = piece.before
 
 
 async def task_tail(call: Call) -> web.StreamResponse:
     """Return the last lines of one task, to show next to its failure."""
-    found = await last_lines(call.client, (await call.named(Task)).id)
-    return answer({"lines": [line[:MAX_TAIL_LINE] for line in found]})
+    found = await last_lines(call.client, (await call.get_object(Task)).id)
+    return json_response({"lines": [line[:MAX_TAIL_LINE] for line in found]})
 
 
 async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
@@ -120,11 +120,11 @@ async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
         count = len(await client.tasks([("service", each) for each in wanted.services])) + len(wanted.tasks)
     else:
         count = len(wanted.tasks) or (await client.info()).tasks
-    return max(5, PAGE // max(count, 1))
+    return max(5, PAGE_SIZE // max(count, 1))
 
 
 @dataclass(slots=True)
-class _Piece:
+class _Batch:
     lines: list[LogMessage]
     """All lines of all tasks after `before`, in time order."""
     before: float | None
@@ -132,7 +132,7 @@ class _Piece:
     warnings: list[str]
 
 
-async def _piece(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Piece:
+async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Batch:
     """Read the last lines of each task up to a time. A busy task's lines reach less far back than a quiet one's, so
     anything older than the busiest task's first line is left for the next page. That avoids gaps."""
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
@@ -149,13 +149,13 @@ async def _piece(client: Client, wanted: LogsRequest, before: float, tail: int) 
         first.setdefault(message.task_id, message.nanos)
     busy = [first[task] for task, count in counts.items() if count >= tail]
     if not busy:
-        return _Piece(found, None, len(found), warnings)
-    border = _moment_of(max(busy))
+        return _Batch(found, None, len(found), warnings)
+    border = _to_seconds(max(busy))
     kept = [each for each in found if each.nanos > round(border * 1e9)]
-    return _Piece(kept, border, len(found), warnings)
+    return _Batch(kept, border, len(found), warnings)
 
 
-def _moment_of(nanos: int) -> float:
+def _to_seconds(nanos: int) -> float:
     """Return the earliest float of seconds that is not before `nanos`: requests give times as floats."""
     moment = nanos / 1e9
     while round(moment * 1e9) < nanos:
@@ -169,7 +169,7 @@ def _moment_of(nanos: int) -> float:
 async def follow(call: Call) -> web.StreamResponse:
     """Stream new lines, starting with each task's last `tail` lines since `since`. The browser acknowledges each
     batch with any message."""
-    wanted = replace(await _wanted(call), follow=True, since=_number(call, "since"))
+    wanted = replace(await _logs_request(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
     async with call.socket() as socket:
         room = asyncio.Semaphore(MAX_UNACKNOWLEDGED)
@@ -202,7 +202,7 @@ async def _read(client: Client, wanted: LogsRequest, rows: Rows) -> AsyncGenerat
 
 async def file(call: Call) -> web.StreamResponse:
     """Download the logs up to `until`, filtered by `find`, in the format of `pyswarm logs --timestamps`."""
-    client, wanted = call.client, await _wanted(call)
+    client, wanted = call.client, await _logs_request(call)
     wanted = replace(wanted, until=_number(call, "until"))
     find = call.text("find").casefold()
     nodes = {each.id: each.description.hostname for each in await client.nodes()}
@@ -232,7 +232,7 @@ async def file(call: Call) -> web.StreamResponse:
 
 
 ROUTES = (
-    Route("GET", "/api/logs", past),
+    Route("GET", "/api/logs", history),
     Route("GET", "/api/tasks/{id}/last-lines", task_tail),
     Route("GET", "/api/logs/follow", follow),
     Route("GET", "/api/logs/file", file),

@@ -38,7 +38,7 @@ BACKLOG = 128
 HSTS = f"max-age={30 * 24 * 3600}"
 
 
-def anywhere(name: str) -> bool:
+def any_host(name: str) -> bool:
     """Accept any host name. An attacker's name that resolves to this manager has no valid certificate and no cookie."""
     del name
     return True
@@ -75,28 +75,28 @@ class Certificate:
             self._loaded = found
 
 
-class Silent:
+class IdleConnections:
     """Closes connections that have sent no request by the second check."""
 
     def __init__(self, app: web.Application) -> None:
-        self._heard: WeakSet[asyncio.BaseTransport] = WeakSet()
-        self._seen: WeakSet[asyncio.BaseTransport] = WeakSet()
-        app.on_response_prepare.append(self._hear)
+        self._used: WeakSet[asyncio.BaseTransport] = WeakSet()
+        self._idle_before: WeakSet[asyncio.BaseTransport] = WeakSet()
+        app.on_response_prepare.append(self._record_request)
 
-    async def _hear(self, request: web.Request, response: web.StreamResponse) -> None:
+    async def _record_request(self, request: web.Request, response: web.StreamResponse) -> None:
         del response
         if request.transport is not None:
-            self._heard.add(request.transport)
+            self._used.add(request.transport)
 
-    def end(self, server: web.Server) -> None:
+    def close_idle(self, server: web.Server) -> None:
         open_now = {each.transport for each in server.connections if each.transport is not None}
-        silent = open_now - set(self._heard)
-        for transport in silent & set(self._seen):
+        silent = open_now - set(self._used)
+        for transport in silent & set(self._idle_before):
             transport.abort()
-        self._seen = WeakSet(silent)
+        self._idle_before = WeakSet(silent)
 
 
-async def _until_idle(runner: web.AppRunner, certificate: Certificate, silent: Silent) -> None:
+async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, silent: IdleConnections) -> None:
     server = runner.server
     assert server is not None, "a runner that was set up has a server"
     quiet, before = 0.0, -1
@@ -106,7 +106,7 @@ async def _until_idle(runner: web.AppRunner, certificate: Certificate, silent: S
             certificate.renew()
         except (OSError, ssl.SSLError) as error:
             log.error("cannot load the web UI's new certificate, keeping the previous one: %s", error)
-        silent.end(server)
+        silent.close_idle(server)
         busy = bool(server.connections) or server.requests_count != before
         quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 
@@ -115,14 +115,14 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
     """Serve until the server is idle or receives SIGTERM."""
     clock, certificate = SystemClock(), Certificate(config)
     async with Client(control) as client:
-        app = application(PasswordAuth(client, clock), clock, anywhere)
+        app = application(PasswordAuth(client, clock), clock, any_host)
         app.on_response_prepare.append(certificate.add_hsts)
         git_webhook.add_route(app, client)
-        silent = Silent(app)
+        silent = IdleConnections(app)
         runner = await serving(app)
         try:
             await web.SockSite(runner, listening, ssl_context=certificate.context, backlog=BACKLOG).start()
-            await until_terminated(_until_idle(runner, certificate, silent))
+            await until_terminated(_run_until_idle(runner, certificate, silent))
         finally:
             await runner.cleanup()
 

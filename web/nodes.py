@@ -13,13 +13,13 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
 from pyswarm.status.data_loss import removal_warnings
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def _change(call: Call, **changes: Any) -> web.Response:
     """Update the node's spec. The values are `Any` because each field has its own type."""
-    found = await call.named(Node)
-    return answer({"id": (await call.client.update(found, replace(found.spec, **changes))).id})
+    found = await call.get_object(Node)
+    return json_response({"id": (await call.client.update(found, replace(found.spec, **changes))).id})
 
 
 async def set_availability(call: Call) -> web.StreamResponse:
@@ -50,44 +50,48 @@ async def set_labels(call: Call) -> web.StreamResponse:
 
 async def removal(call: Call) -> web.StreamResponse:
     """Return the warnings about volumes that removing the node would give."""
-    client, node = call.client, await call.named(Node)
+    client, node = call.client, await call.get_object(Node)
     warnings = removal_warnings(node, await client.nodes(), await client.volumes(), await client.services())
-    return answer({"warnings": warnings})
+    return json_response({"warnings": warnings})
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await call.client.remove("node", (await call.named(Node)).id, force=call.text("force") == "1")
-    return answer({})
+    await call.client.remove("node", (await call.get_object(Node)).id, force=call.text("force") == "1")
+    return json_response({})
 
 
 async def join_commands(call: Call) -> web.StreamResponse:
     """Return the join commands. Only administrators may see them, because the tokens grant access."""
-    return _joining(await call.client.join_tokens())
+    return _join_commands_response(await call.client.join_tokens())
 
 
 async def rotate_tokens(call: Call) -> web.StreamResponse:
     """Create new join tokens, which invalidates the previous ones."""
-    return _joining(await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True)))
+    return _join_commands_response(
+        await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True))
+    )
 
 
 async def disk(call: Call) -> web.StreamResponse:
     """Return the total and reclaimable bytes of the node's images, containers, volumes and build cache."""
-    found = await ask(call.client, DiskUse(), node=(await call.named(Node)).id)
+    found = await ask(call.client, DiskUse(), node=(await call.get_object(Node)).id)
     kinds = ("images", "containers", "volumes", "build_cache")
-    return answer(
+    return json_response(
         {kind: [found[kind]["size"], found[kind]["reclaimable"]] for kind in kinds if kind in found}
     )
 
 
 async def upgrade(call: Call) -> web.StreamResponse:
     """Return the phase of the node's current or last upgrade, its error, and when that phase began."""
-    return answer((await ask(call.client, DescribeProgram(), node=(await call.named(Node)).id))["upgrade"])
+    return json_response(
+        (await ask(call.client, DescribeProgram(), node=(await call.get_object(Node)).id))["upgrade"]
+    )
 
 
-def _joining(tokens: JoinTokensResponse) -> web.Response:
+def _join_commands_response(tokens: JoinTokensResponse) -> web.Response:
     address = tokens.addresses[0] if tokens.addresses else "MANAGER:2377"
     roles = {"worker": tokens.worker, "manager": tokens.manager}
-    return answer({role: f"pyswarm join --token {token} {address}" for role, token in roles.items()})
+    return json_response({role: f"pyswarm join --token {token} {address}" for role, token in roles.items()})
 
 
 ROUTES = (

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
-_SHOWN = ("service", "topics", "stacks", "delivered_at", "error", "dropped")
+_VISIBLE_FIELDS = ("service", "topics", "stacks", "delivered_at", "error", "dropped")
 
 
 async def channels(call: Call) -> web.StreamResponse:
-    return answer(
+    return json_response(
         [
-            {"name": each.id, "waiting": len(each.outbox), **{name: getattr(each, name) for name in _SHOWN}}
+            {
+                "name": each.id,
+                "waiting": len(each.outbox),
+                **{name: getattr(each, name) for name in _VISIBLE_FIELDS},
+            }
             for each in await call.client.channels()
         ]
     )
@@ -20,7 +24,7 @@ async def channels(call: Call) -> web.StreamResponse:
 
 async def send_test(call: Call) -> web.StreamResponse:
     await call.client.test_channel(call.part("name"))
-    return answer({})
+    return json_response({})
 
 
 ROUTES = (

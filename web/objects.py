@@ -8,16 +8,16 @@ from aiohttp import web
 
 from pyswarm.errors import NotFound
 from pyswarm.objects import KINDS, Kind
-from web.request import Call, Route, answer
-from web.serialize import whole
+from web.request import Call, Route, json_response
+from web.serialize import full
 
 
-async def one(call: Call) -> web.StreamResponse:
+async def get_object(call: Call) -> web.StreamResponse:
     kind = call.part("kind")
     if kind not in KINDS:
         raise NotFound(f"no such kind of object: {kind}")
-    found = await call.named(KINDS[cast("Kind", kind)])
-    return answer(whole(found))
+    found = await call.get_object(KINDS[cast("Kind", kind)])
+    return json_response(full(found))
 
 
-ROUTES = (Route("GET", "/api/objects/{kind}/{id}", one),)
+ROUTES = (Route("GET", "/api/objects/{kind}/{id}", get_object),)

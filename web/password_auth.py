@@ -38,7 +38,7 @@ class PasswordAuth:
         """`client` uses the manager's local socket, which trusts this process to name the user it acts for."""
         self._client = client
         self._clock = clock
-        self._known: dict[str, tuple[float, SignedIn]] = {}
+        self._cache: dict[str, tuple[float, SignedIn]] = {}
 
     async def sign_in(self, given: Mapping[str, str], source: str) -> str:
         answer = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
@@ -48,24 +48,24 @@ class PasswordAuth:
         if not session.isascii() or not session.isprintable() or not session:
             return None
         now = self._clock.monotonic()
-        at, known = self._known.get(session, (-CACHE_SECONDS, None))
+        at, known = self._cache.get(session, (-CACHE_SECONDS, None))
         if known is not None and now - at < CACHE_SECONDS and not refresh:
             return known
         try:
-            account = (await self._as(session).info()).user
+            account = (await self._client_for(session).info()).user
         except PermissionDenied:
-            self._known.pop(session, None)
+            self._cache.pop(session, None)
             return None
         if account is None:
             return None
-        while len(self._known) >= MAX_CACHED:
-            del self._known[next(iter(self._known))]
+        while len(self._cache) >= MAX_CACHED:
+            del self._cache[next(iter(self._cache))]
         role, stacks = highest(account.grants)
-        self._known[session] = now, SignedIn(account.name, role, stacks, session, account.grants)
-        return self._known[session][1]
+        self._cache[session] = now, SignedIn(account.name, role, stacks, session, account.grants)
+        return self._cache[session][1]
 
     def client(self, user: SignedInUser) -> Client:
-        return self._as(user.session if isinstance(user, SignedIn) else "none")
+        return self._client_for(user.session if isinstance(user, SignedIn) else "none")
 
     async def refresh(self, user: SignedInUser) -> SignedInUser | None:
         return await self.user(user.session, refresh=True) if isinstance(user, SignedIn) else None
@@ -77,9 +77,9 @@ class PasswordAuth:
         return user, self.client(user)
 
     async def sign_out(self, session: str) -> None:
-        if self._known.pop(session, None) is not None or await self.user(session) is not None:
-            self._known.pop(session, None)
-            await self._as(session).sign_out()
+        if self._cache.pop(session, None) is not None or await self.user(session) is not None:
+            self._cache.pop(session, None)
+            await self._client_for(session).sign_out()
 
-    def _as(self, session: str) -> Client:
+    def _client_for(self, session: str) -> Client:
         return self._client.speaking_for(Peer("user", session=session))

@@ -15,14 +15,14 @@ from compose.plan import StackPlan, StackState, Versions, plan_stack
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.host.subprocesses import spawn
 
-_TURN = asyncio.Lock()
+_LOCK = asyncio.Lock()
 
 
 async def plan(desired: StackSpecs, current: StackState, prune: bool, versions: Versions) -> StackPlan:
     """Run `plan_stack` in a subprocess, one at a time."""
     given = pickle.dumps((replace(desired, warnings=(), builds=()), current, prune, versions))
     command = (sys.executable, "-P", "-m", __name__)
-    async with _TURN, spawn(*command, stdin=asyncio.subprocess.PIPE, stderr=None) as process:
+    async with _LOCK, spawn(*command, stdin=asyncio.subprocess.PIPE, stderr=None) as process:
         answer, _ = await process.communicate(given)
     if process.returncode:
         raise Unavailable(f"the process that computes the preview exited with code {process.returncode}")

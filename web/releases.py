@@ -20,7 +20,7 @@ from pyswarm.status.revisions import (
     short_commit,
     with_broken_commits,
 )
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 # `Any`: JSON.
 
@@ -32,7 +32,7 @@ async def history(call: Call) -> web.StreamResponse:
     revisions = await call.client.revisions(name)
     entries = with_broken_commits(name, revisions, await call.client.git_sources())
     now, target = current(revisions), rollback_target(revisions)
-    return answer(
+    return json_response(
         {
             "revisions": [_serialize(each) for each in reversed(entries)],
             "current": now and now.number,
@@ -78,7 +78,7 @@ async def diff(call: Call) -> web.StreamResponse:
         first = before.number if before is not None else 0
     old = (await call.client.revision(name, first)).content if first else RevisionContent()
     labels = f"revision {first}" if first else "nothing", f"revision {number}"
-    return answer({"from": first, **await _changes(name, old, new, labels)})
+    return json_response({"from": first, **await _changes(name, old, new, labels)})
 
 
 async def _changes(
@@ -104,12 +104,14 @@ async def rollback_plan(call: Call) -> web.StreamResponse:
     await call.client.rollback_stack(name, number, dry_run=True)
     running = (await call.client.revision(name)).content
     wanted = restored(running, (await call.client.revision(name, number)).content)
-    return answer(await _changes(name, running, wanted, ("running", f"revision {number}")))
+    return json_response(await _changes(name, running, wanted, ("running", f"revision {number}")))
 
 
 async def rollback(call: Call) -> web.StreamResponse:
     done = await call.client.rollback_stack(call.part("name"), _number(call.part("number")))
-    return answer({"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings})
+    return json_response(
+        {"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings}
+    )
 
 
 async def files(call: Call) -> web.StreamResponse:
@@ -135,7 +137,7 @@ async def files(call: Call) -> web.StreamResponse:
         "profiles": sources.profiles,
         "variables": dict(sources.variables),
     }
-    return answer(
+    return json_response(
         {
             "revision": number,
             "main": sources.compose_files[0],

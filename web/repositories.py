@@ -10,13 +10,13 @@ from pyswarm.api import ChangeGitRequest
 from pyswarm.errors import NotFound
 from pyswarm.objects import GitSource, StackRevision
 from pyswarm.status.repositories import state_of
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def repositories(call: Call) -> web.StreamResponse:
     sources = await call.client.git_sources()
     newest = {each.stack: each for each in await call.client.revisions()} if sources else {}
-    return answer([_serialize(each, newest.get(each.id)) for each in sources])
+    return json_response([_serialize(each, newest.get(each.id)) for each in sources])
 
 
 def _outcome(source: GitSource, newest: StackRevision | None) -> str:
@@ -45,7 +45,7 @@ async def change(call: Call) -> web.StreamResponse:
     if action not in ("pause", "resume", "deploy"):
         raise NotFound(f"no such action: {action}: use pause, resume or deploy")
     await call.client.change_git(ChangeGitRequest(stack=call.part("name"), action=action))
-    return answer({})
+    return json_response({})
 
 
 ROUTES = (

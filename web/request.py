@@ -27,7 +27,7 @@ BODY_TIMEOUT = 30.0
 """Seconds that a browser has to send a JSON body."""
 HEARTBEAT = 20.0
 """Seconds between WebSocket pings, which detect a browser that disappeared without closing."""
-LARGEST_MESSAGE = 4 * 1024 * 1024
+MAX_MESSAGE_SIZE = 4 * 1024 * 1024
 """The maximum size of a WebSocket message from a browser, in bytes."""
 
 
@@ -49,7 +49,7 @@ class Call:
         """Return a path parameter, such as `id` in `/api/services/{id}`."""
         return self.request.match_info[name]
 
-    async def named(self, cls: type[ObjectT]) -> ObjectT:
+    async def get_object(self, cls: type[ObjectT]) -> ObjectT:
         """Fetch the object whose `id` is in the path."""
         return await self.client.get(cls, self.part("id"))
 
@@ -93,7 +93,7 @@ class Socket:
     raised in the block is sent as the last message."""
 
     def __init__(self, request: web.Request) -> None:
-        self.response = web.WebSocketResponse(heartbeat=HEARTBEAT, max_msg_size=LARGEST_MESSAGE)
+        self.response = web.WebSocketResponse(heartbeat=HEARTBEAT, max_msg_size=MAX_MESSAGE_SIZE)
         self._request = request
         self._messages: asyncio.Queue[str | bytes] = asyncio.Queue(64)
         self._reading = Background()
@@ -154,7 +154,7 @@ class Route:
     needs: PersonRole = "viewer"
 
 
-def answer(body: object, status: int = 200) -> web.Response:
+def json_response(body: object, status: int = 200) -> web.Response:
     """Return a JSON response."""
     data = json.dumps(body, separators=(",", ":"), ensure_ascii=False).encode()
     response = web.Response(body=data, status=status, content_type="application/json")
@@ -163,6 +163,6 @@ def answer(body: object, status: int = 200) -> web.Response:
     return response
 
 
-def refusal(status: int, text: str, **more: object) -> web.Response:
+def error_response(status: int, text: str, **more: object) -> web.Response:
     """Return an error response in the form that the browser displays."""
-    return answer({"error": text, **more}, status)
+    return json_response({"error": text, **more}, status)

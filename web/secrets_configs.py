@@ -9,7 +9,7 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import KINDS, Kind
 from pyswarm.specs import ConfigSpec, NetworkSpec, SecretSpec
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 _KINDS: Mapping[str, Kind] = {"networks": "network", "secrets": "secret", "configs": "config"}
 
@@ -27,14 +27,14 @@ async def create(call: Call) -> web.StreamResponse:
         spec = SecretSpec(name=name.strip(), data=data.encode())
     else:
         spec = ConfigSpec(name=name.strip(), data=data.encode())
-    return answer({"id": (await call.client.create(spec)).id}, 201)
+    return json_response({"id": (await call.client.create(spec)).id}, 201)
 
 
 async def remove(call: Call) -> web.StreamResponse:
     kind = _KINDS[call.part("kind")]
-    found = await call.named(KINDS[kind])
+    found = await call.get_object(KINDS[kind])
     await call.client.remove(kind, found.id)
-    return answer({})
+    return json_response({})
 
 
 ROUTES = (

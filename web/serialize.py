@@ -42,7 +42,7 @@ def brief(obj: Object) -> dict[str, Any]:
     return found
 
 
-def whole(obj: Object) -> dict[str, Any]:
+def full(obj: Object) -> dict[str, Any]:
     """Serialize an object with all the fields that the web UI may show."""
     return _writer(type(obj), False)(obj)
 

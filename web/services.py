@@ -9,7 +9,7 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 MAX_REPLICAS = 100_000
 """The maximum number of replicas."""
@@ -21,14 +21,14 @@ async def _change(
     """Update the service's spec. With `image`, resolve the image to its digest."""
     resolve = "always" if image else "never"
     changed = await call.client.update(found, spec, force=force, resolve_image=resolve)
-    return answer({"id": changed.id})
+    return json_response({"id": changed.id})
 
 
 async def scale(call: Call) -> web.StreamResponse:
     count = (await call.body()).get("replicas")
     if not isinstance(count, int) or isinstance(count, bool) or not 0 <= count <= MAX_REPLICAS:
         raise Invalid(f"replicas must be a whole number from 0 to {MAX_REPLICAS:,}")
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     mode = found.spec.mode
     if mode.kind == "replicated":
         mode = replace(mode, replicas=count)
@@ -44,7 +44,7 @@ async def update_image(call: Call) -> web.StreamResponse:
     if not isinstance(image, str) or not image.strip():
         raise Invalid("specify an image, such as shop/web:2.1")
     image = image.strip()
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     labels = dict(found.spec.labels)
     if IMAGE_LABEL in labels:
         labels[IMAGE_LABEL] = image
@@ -55,35 +55,35 @@ async def update_image(call: Call) -> web.StreamResponse:
 
 async def restart(call: Call) -> web.StreamResponse:
     """Replace every task in a rolling update."""
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     return await _change(call, found, found.spec, force=True)
 
 
 async def roll_back(call: Call) -> web.StreamResponse:
-    return answer({"id": (await call.client.rollback(await call.named(Service))).id})
+    return json_response({"id": (await call.client.rollback(await call.get_object(Service))).id})
 
 
 async def promote(call: Call) -> web.StreamResponse:
-    return answer({"id": (await call.client.promote(await call.named(Service))).id})
+    return json_response({"id": (await call.client.promote(await call.get_object(Service))).id})
 
 
 async def stop(call: Call) -> web.StreamResponse:
     """Stop the service's tasks. They are not replaced until the service is started."""
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     if found.spec.mode.kind != "replicated":
         raise Invalid(f"{found.spec.name} is {found.spec.mode.kind}: only replicated services can be stopped")
     return await _change(call, found, replace(found.spec, stopped=True))
 
 
 async def start(call: Call) -> web.StreamResponse:
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     return await _change(call, found, replace(found.spec, stopped=False))
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    found = await call.named(Service)
+    found = await call.get_object(Service)
     await call.client.remove("service", found.id)
-    return answer({})
+    return json_response({})
 
 
 ROUTES = (

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def remove(call: Call) -> web.StreamResponse:
     gone = await call.client.remove_stack(call.part("name"))
-    return answer({"removed": len(gone.actions)})
+    return json_response({"removed": len(gone.actions)})
 
 
 ROUTES = (Route("DELETE", "/api/stacks/{name}", remove, needs="operator"),)

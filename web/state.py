@@ -15,7 +15,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
 from web.auth import Authenticator, SignedInUser
 from web.request import Call, Route
-from web.watch import INVITED, Watch
+from web.watch import SIGN_IN_TIMEOUT, Watch
 
 
 class Watches:
@@ -46,7 +46,7 @@ KEY = web.AppKey("watches", Watches)
 
 def invite(app: web.Application, user: SignedInUser) -> None:
     """Start loading the cluster's state for a user who has just been given a sign-in link."""
-    app[KEY].of(user).begin(INVITED)
+    app[KEY].of(user).begin(SIGN_IN_TIMEOUT)
 
 
 def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
@@ -69,7 +69,7 @@ async def follow(call: Call) -> web.StreamResponse:
     watch = call.request.app[KEY].of(user)
     async with (
         call.socket() as socket,
-        run_concurrently(_changed(call, user)) as (changed,),
+        run_concurrently(_wait_for_permission_change(call, user)) as (changed,),
         aclosing(watch.messages()) as messages,
     ):
         async for message in messages:
@@ -79,7 +79,7 @@ async def follow(call: Call) -> web.StreamResponse:
     return socket.response
 
 
-async def _changed(call: Call, user: SignedInUser) -> None:
+async def _wait_for_permission_change(call: Call, user: SignedInUser) -> None:
     """Return when the user's permissions change or their session ends, as seen on a stream of their own."""
     while True:
         events = cast(

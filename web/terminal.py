@@ -13,7 +13,7 @@ from pathlib import Path
 from aiohttp import web
 
 from pyswarm.errors import NotFound
-from web.assets import PLACE, sent
+from web.assets import STATIC_DIR, sent
 from web.csrf import POLICY
 from web.request import Call, Route
 
@@ -28,7 +28,7 @@ _FILES: Mapping[str, str] = {"library.js": "trame-xterm.umd.js", "library.css": 
 
 
 async def page(call: Call) -> web.StreamResponse:
-    response = sent(call.request, PLACE / "terminal.html")
+    response = sent(call.request, STATIC_DIR / "terminal.html")
     response.headers.update(FRAMED)
     return response
 

@@ -21,20 +21,20 @@ async def follow(call: Call) -> web.StreamResponse:
         async for message in found:
             await socket.send_json(
                 {
-                    "machine": _uses(message.machines, past),
-                    "node": _uses(message.nodes, past),
-                    "service": _uses(message.services, past),
-                    "task": _uses(message.tasks, past),
+                    "machine": _serialize_usages(message.machines, past),
+                    "node": _serialize_usages(message.nodes, past),
+                    "service": _serialize_usages(message.services, past),
+                    "task": _serialize_usages(message.tasks, past),
                 }
             )
     return socket.response
 
 
-def _uses(uses: Iterable[Use], past: Collection[str]) -> dict[str, object]:
-    return {use.id: _use(use, use.id in past) for use in uses}
+def _serialize_usages(uses: Iterable[Use], past: Collection[str]) -> dict[str, object]:
+    return {use.id: _serialize_usage(use, use.id in past) for use in uses}
 
 
-def _use(use: Use, with_past: bool) -> dict[str, object]:
+def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:
     """Return cores and bytes. Only the managers' first message has the last hour."""
     found: dict[str, object] = {"cpu": use.cpu, "memory": use.memory}
     if use.disk_size:

@@ -10,12 +10,12 @@ from aiohttp import web
 from pyswarm.api import SaveUserRequest
 from pyswarm.errors import Invalid
 from pyswarm.validation.roles import grants, written
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def list_users(call: Call) -> web.StreamResponse:
     found = await call.client.users()
-    return answer(
+    return json_response(
         [{"name": each.name, "roles": written(each.grants), "created_at": each.created_at} for each in found]
     )
 
@@ -29,12 +29,12 @@ async def save(call: Call) -> web.StreamResponse:
         password=_text(given, "password"),
         create=given.get("create") is True,
     )
-    return answer({"name": (await call.client.save_user(request)).name})
+    return json_response({"name": (await call.client.save_user(request)).name})
 
 
 async def remove(call: Call) -> web.StreamResponse:
     await call.client.remove_user(call.part("name"))
-    return answer({})
+    return json_response({})
 
 
 async def set_password(call: Call) -> web.StreamResponse:
@@ -43,7 +43,7 @@ async def set_password(call: Call) -> web.StreamResponse:
     await call.client.set_password(
         _text(given, "password"), name=_text(given, "name"), current=_text(given, "current")
     )
-    return answer({})
+    return json_response({})
 
 
 def _text(given: Mapping[str, Any], name: str) -> str:

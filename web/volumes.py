@@ -9,7 +9,7 @@ from pyswarm.objects import Volume
 from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
-from web.request import Call, Route, answer
+from web.request import Call, Route, json_response
 
 
 async def copies(call: Call) -> web.StreamResponse:
@@ -17,7 +17,7 @@ async def copies(call: Call) -> web.StreamResponse:
     names = call.texts("name")
     volumes = {v.spec.name: v for v in await call.client.volumes() if not names or v.spec.name in names}
     found = await all_copies(call.client, list(volumes.values()))
-    return answer({"copies": [_copy(each, volumes[each.volume]) for each in found]})
+    return json_response({"copies": [_copy(each, volumes[each.volume]) for each in found]})
 
 
 def _copy(copy: Copy, volume: Volume) -> dict[str, object]:
@@ -42,33 +42,35 @@ async def _target(call: Call) -> str:
 
 async def move(call: Call) -> web.StreamResponse:
     """Start moving the volume with its data. The volume's record shows the progress."""
-    return answer({"id": (await call.client.move(await call.named(Volume), await _target(call))).id})
+    return json_response(
+        {"id": (await call.client.move(await call.get_object(Volume), await _target(call))).id}
+    )
 
 
 async def fail_over(call: Call) -> web.StreamResponse:
     """Make another node the volume's home without copying, because the current home is down."""
-    volume, target = await call.named(Volume), await _target(call)
+    volume, target = await call.get_object(Volume), await _target(call)
     if any(node.id == volume.node_id for node in await ready(call.client)):
         raise Conflict(
             f"the node of volume {volume.spec.name} is up: move the volume instead, to keep its data"
         )
-    return answer({"id": (await call.client.bind(volume, target)).id})
+    return json_response({"id": (await call.client.bind(volume, target)).id})
 
 
 async def restore(call: Call) -> web.StreamResponse:
     """Start restoring the latest backup on a node."""
-    return answer(
-        {"id": (await call.client.restore(await call.named(Volume), "latest", await _target(call))).id}
+    return json_response(
+        {"id": (await call.client.restore(await call.get_object(Volume), "latest", await _target(call))).id}
     )
 
 
 async def back_up(call: Call) -> web.StreamResponse:
-    return answer({"id": (await call.client.back_up(await call.named(Volume))).id})
+    return json_response({"id": (await call.client.back_up(await call.get_object(Volume))).id})
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await remove_volume(call.client, await call.named(Volume), force=False)
-    return answer({})
+    await remove_volume(call.client, await call.get_object(Volume), force=False)
+    return json_response({})
 
 
 ROUTES = (

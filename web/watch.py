@@ -37,7 +37,7 @@ TEXT_REFRESH = 10.0
 """Seconds between refreshes of texts that contain a duration ("for 3 minutes")."""
 LINGER = 5.0
 """Seconds to keep following events after the last browser has left, so that a reload is fast."""
-INVITED = 60.0
+SIGN_IN_TIMEOUT = 60.0
 """Seconds to follow events for a user who has just been given a sign-in link."""
 
 
@@ -291,11 +291,11 @@ class Watch:
         for kind, id in sorted(refs):
             obj = self._objects.get(kind, {}).get(id)
             if isinstance(obj, Service):
-                self._set_status((kind, id), self._of_service(obj))
+                self._set_status((kind, id), self._service_status(obj))
             elif isinstance(obj, Node):
-                self._set_status((kind, id), self._of_node(obj, on[id]))
+                self._set_status((kind, id), self._node_status(obj, on[id]))
             elif isinstance(obj, Volume):
-                self._set_status((kind, id), self._of_volume(obj))
+                self._set_status((kind, id), self._volume_status(obj))
 
     def _set_status(self, ref: Ref, status: Status) -> None:
         if status == self._statuses.get(ref):
@@ -305,12 +305,12 @@ class Watch:
             viewer.statuses.add(ref)
             viewer.wakeup.set()
 
-    def _of_volume(self, volume: Volume) -> Status:
+    def _volume_status(self, volume: Volume) -> Status:
         answer = diagnosis.volume(volume, self._cluster(()))
         progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
         return Status(progress, None if answer.well else answer, fixes.for_volume(volume, answer.health))
 
-    def _of_node(self, node: Node, tasks: Sequence[Task]) -> Status:
+    def _node_status(self, node: Node, tasks: Sequence[Task]) -> Status:
         answer = diagnosis.node(node, self._cluster(tasks))
         return Status(
             None,
@@ -327,7 +327,7 @@ class Watch:
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
         return diagnosis.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
 
-    def _of_service(self, service: Service) -> Status:
+    def _service_status(self, service: Service) -> Status:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
         progress = health.progress_of(service, tasks, cluster.now, cluster.known)

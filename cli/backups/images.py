@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
-from cli.commands.image import wanted_by_services
+from cli.commands.image import needed_by_services
 from pyswarm.api.node_commands import LoadImages, ResolveImage, SaveImages
 from pyswarm.errors import PyswarmError
 from pyswarm.remote import node_client
@@ -21,7 +21,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
     Returns their names.
     """
-    where = await _built(client)
+    where = await _built_images(client)
     for node, images in where.items():
         async with aclosing(
             node_client.pieces(client, SaveImages(references=tuple(images)), node=node)
@@ -32,9 +32,9 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
     return [image for images in where.values() for image in images]
 
 
-async def _built(client: Client) -> dict[str, list[str]]:
+async def _built_images(client: Client) -> dict[str, list[str]]:
     """Return the images that were built in the cluster, grouped by a node that has them."""
-    wanted = await wanted_by_services(client)
+    wanted = await needed_by_services(client)
     found: dict[str, list[str]] = {}
     for node in await node_client.ready(client):
         for image in list(wanted):
@@ -49,9 +49,9 @@ async def _built(client: Client) -> dict[str, list[str]]:
 
 async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
     """Load a backup's images on the manager's node. Returns their names."""
-    return (await node_client.ask(client, LoadImages(), data=pieces(archive)))["loaded"]
+    return (await node_client.ask(client, LoadImages(), data=chunks(archive)))["loaded"]
 
 
-async def pieces(archive: Iterator[bytes]) -> AsyncIterator[bytes]:
+async def chunks(archive: Iterator[bytes]) -> AsyncIterator[bytes]:
     for piece in archive:
         yield piece

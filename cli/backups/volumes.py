@@ -11,7 +11,7 @@ from contextlib import aclosing
 from typing import TYPE_CHECKING
 
 from cli.app import warn
-from cli.backups.images import pieces
+from cli.backups.images import chunks
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
@@ -82,7 +82,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
             written = await _write_archives(client, writer, pending)
             pending = [volume for volume in pending if volume.spec.name not in written]
         saved += [volume.spec.name for volume in group]
-    if left_out := await _without_home(client):
+    if left_out := await _per_node_volumes(client):
         warn(f"These per-node volumes are not in the backup, because each node has its own data: {left_out}")
     return saved
 
@@ -106,7 +106,7 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
     return written
 
 
-async def _without_home(client: Client) -> str:
+async def _per_node_volumes(client: Client) -> str:
     """Return the names of the per-node volumes, which a cluster backup leaves out because each node has
     different data.
     """
@@ -121,7 +121,7 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
     """Load a volume's data from a backup onto the manager's node, and assign the volume to that node."""
     volume = await client.get(Volume, name)
     await node_client.ask(
-        client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=pieces(archive)
+        client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=chunks(archive)
     )
     own = (await client.get(Node, "self")).id
     await client.bind(await client.get(Volume, volume.id), own)
@@ -144,6 +144,6 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
         except PyswarmError as error:
             warn(str(error))
             lost += [each.spec.name for each in restorable]
-    if left_out := await _without_home(client):
+    if left_out := await _per_node_volumes(client):
         warn(f"These per-node volumes were not in the backup, so they start empty: {left_out}")
     return came, lost

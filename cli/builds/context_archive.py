@@ -63,7 +63,7 @@ def pack_dockerfile(text: bytes) -> IO[bytes]:
     return file
 
 
-async def pieces(file: IO[bytes]) -> AsyncIterator[bytes]:
+async def read_chunks(file: IO[bytes]) -> AsyncIterator[bytes]:
     """Yield the file's bytes in chunks for streaming."""
     while data := file.read(CHUNK):
         yield data

@@ -31,14 +31,14 @@ from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import ignore_file_of, included_names
 from pyswarm.remote.node_client import CHUNK
 
-SETTLED_NS = 3_000_000_000
+MIN_FILE_AGE_NS = 3_000_000_000
 """A file that changed less than this long ago could change again without getting another timestamp, so its digest is
 not remembered. The coarsest file systems count in steps of two seconds."""
-_MOST_REMEMBERED = 100
+_MAX_CACHED_CONTEXTS = 100
 """The number of contexts whose digests are kept."""
 
 
-class KnownDigests:
+class DigestCache:
     """The digests of one context's files, kept in the user's cache directory so that unchanged files are not read.
 
     A file counts as unchanged while its inode, size, modification time and change time are. No program can set the
@@ -47,7 +47,7 @@ class KnownDigests:
     def __init__(self, name: str) -> None:
         cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
         self._file = Path(cache, "pyswarm", "contexts", name)
-        self._settled = time.time_ns() - SETTLED_NS
+        self._stable_before = time.time_ns() - MIN_FILE_AGE_NS
         self._before: dict[str, str] = {}
         self._now: dict[str, str] = {}
         with suppress(OSError, ValueError):
@@ -57,7 +57,7 @@ class KnownDigests:
     def digest(self, path: str, status: os.stat_result) -> str:
         key = f"{path} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
         digest = self._before.get(key) or hash_file(path, status)
-        if max(status.st_ctime_ns, status.st_mtime_ns) < self._settled:
+        if max(status.st_ctime_ns, status.st_mtime_ns) < self._stable_before:
             self._now[key] = digest
         return digest
 
@@ -71,7 +71,7 @@ class KnownDigests:
             with tempfile.NamedTemporaryFile("w", dir=directory, delete=False) as fresh:
                 fresh.write(json.dumps(self._now))
             Path(fresh.name).replace(self._file)
-            for old in sorted(directory.iterdir(), key=os.path.getmtime)[:-_MOST_REMEMBERED]:
+            for old in sorted(directory.iterdir(), key=os.path.getmtime)[:-_MAX_CACHED_CONTEXTS]:
                 old.unlink()
 
 
@@ -88,7 +88,7 @@ class LocalContext:
         self.accepted = False
         """Whether the node has answered, which shows that it supports synchronisation."""
         self._paths = {PACKED: str(folders[0][1])} if further else {}
-        known = KnownDigests(self.name)
+        known = DigestCache(self.name)
         try:
             for folder, place, ignore_file in folders:
                 root = self._paths[folder] = str(place)

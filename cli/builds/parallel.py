@@ -14,23 +14,25 @@ from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import dockerfile_text
 from pyswarm.images.references import parse
 
-AT_ONCE = 4
+MAX_PARALLEL = 4
 
 
 async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[object]]) -> None:
     """Call `run` once for each image. The first failure cancels the other builds."""
     ordered = in_order(builds)
     finished = [asyncio.Event() for _ in ordered]
-    turns = asyncio.Semaphore(AT_ONCE)
+    turns = asyncio.Semaphore(MAX_PARALLEL)
 
-    async def in_turn(number: int, earlier: Collection[int]) -> None:
+    async def run_after_predecessors(number: int, earlier: Collection[int]) -> None:
         for each in earlier:
             await finished[each].wait()
         async with turns:
             await run(ordered[number])
         finished[number].set()
 
-    async with run_concurrently(*(in_turn(*each) for each in enumerate(predecessors(ordered)))) as running:
+    async with run_concurrently(
+        *(run_after_predecessors(*each) for each in enumerate(predecessors(ordered)))
+    ) as running:
         await asyncio.gather(*running)
 
 
@@ -38,7 +40,7 @@ def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
     """Return, for each build, the positions of the earlier builds that it must wait for. Two builds keep their order
     if one produces an image name that the other uses or also produces."""
     given = [_names((each.image, *each.tags)) for each in builds]
-    used = [_used(each) for each in builds]
+    used = [_used_images(each) for each in builds]
 
     def uses(one: int, other: int) -> bool:
         names = used[one]
@@ -47,7 +49,7 @@ def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
     return [[n for n in range(number) if uses(number, n) or uses(n, number)] for number in range(len(builds))]
 
 
-def _used(build: Build) -> frozenset[str] | None:
+def _used_images(build: Build) -> frozenset[str] | None:
     """Return the names of the images that a build uses; None if they are unknown, as for a context given by URL."""
     try:
         text = build.dockerfile_inline or dockerfile_text(Path(build.context), build.dockerfile)

@@ -73,15 +73,17 @@ async def build_on(
     if _remote(asked.context):
         return await node_client.ask(client, asked, node=node, say=say)
     further = [(places[name], folder) for name, folder in folders.items()]
-    if travelling and (built := await _synchronised(client, asked, further, node, say)) is not None:
+    if travelling and (built := await _build_from_mirror(client, asked, further, node, say)) is not None:
         return built
-    file, name = _packed(asked, further)
+    file, name = _pack_context(asked, further)
     with file:
         question = replace(asked, context="-", dockerfile=name)
-        return await node_client.ask(client, question, node=node, data=context_archive.pieces(file), say=say)
+        return await node_client.ask(
+            client, question, node=node, data=context_archive.read_chunks(file), say=say
+        )
 
 
-async def _synchronised(
+async def _build_from_mirror(
     client: Client, asked: BuildImage, further: Sequence[tuple[str, Path]], node: str, say: node_client.Say
 ) -> Identified | None:
     """Build from the node's copy of the context, sending only the changes. Returns None if the context must be sent
@@ -116,7 +118,7 @@ def _agent(entry: str) -> str:
     return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
 
 
-def _packed(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
+def _pack_context(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
     """Return the archive to send, and the Dockerfile's name in it."""
     context, dockerfile = asked.context, asked.dockerfile
     if context == "-":

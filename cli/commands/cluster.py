@@ -44,7 +44,7 @@ def join_hint(role: str, token: str, address: str) -> str:
     """Return the instructions for joining another machine to the cluster."""
     from cli.machine import source
 
-    return JOIN_HINT.format(role=role, token=token, address=address, way=source.way())
+    return JOIN_HINT.format(role=role, token=token, address=address, way=source.install_command())
 
 
 _agent_options = option_set(
@@ -399,7 +399,7 @@ def info(format: str) -> None:
     from engine_api import structs
     from pyswarm.objects import Node
 
-    async def ask(client: Client) -> tuple[InfoResponse, Node | None]:
+    async def fetch(client: Client) -> tuple[InfoResponse, Node | None]:
         found = await client.info()
         try:
             return found, await client.get(Node, "self")
@@ -409,7 +409,7 @@ def info(format: str) -> None:
 
     app = current_app()
     try:
-        found, node = app.run(ask)
+        found, node = app.run(fetch)
     except (Unavailable, Locked):
         alone = _local_info(app)
         if alone is None:

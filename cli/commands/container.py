@@ -16,8 +16,8 @@ import click
 from cli.app import connected, format_option
 from cli.commands.completion import complete
 from cli.compose.state import Container
-from cli.compose.stats import CLEAR, LAYOUT, PAUSE, Shares, figures_row
-from cli.lazy import Entry, GoCommand, LazyGroup, refused
+from cli.compose.stats import CLEAR, LAYOUT, PAUSE, CpuShares, stats_row
+from cli.lazy import Entry, GoCommand, LazyGroup, unsupported_command
 from cli.output import inspection
 from cli.output.table import formatted
 from pyswarm.api.node_commands import Changes, Kill, Pause, Top
@@ -30,7 +30,7 @@ from pyswarm.status.container_state import state
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-REFUSED: Mapping[str, str] = {
+UNSUPPORTED: Mapping[str, str] = {
     "attach": "view its output with `pyswarm logs -f`, or open a shell with `pyswarm exec -it`",
     "commit": "build images with `pyswarm image build`",
     "create": "use `pyswarm service create`",
@@ -45,7 +45,7 @@ REFUSED: Mapping[str, str] = {
 """Docker commands that are refused because only a container's service may change it, each with the command to
 use instead.
 """
-ELSEWHERE: Mapping[str, str] = {
+ALTERNATIVES: Mapping[str, str] = {
     "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",
     "export": "use `pyswarm exec TASK tar -c PATH`, or `pyswarm image save` for the image",
     "port": "see the ports in `pyswarm ps` and `pyswarm service ls`",
@@ -77,10 +77,10 @@ def container() -> None:
     """Manage the cluster's containers. Each container is a task."""
 
 
-for _name, _why in REFUSED.items():
-    container.add_command(refused(_name, f"a container is managed by its service: {_why}"))
-for _name, _why in ELSEWHERE.items():
-    container.add_command(refused(_name, _why))
+for _name, _why in UNSUPPORTED.items():
+    container.add_command(unsupported_command(_name, f"a container is managed by its service: {_why}"))
+for _name, _why in ALTERNATIVES.items():
+    container.add_command(unsupported_command(_name, _why))
 
 
 _containers = click.argument(
@@ -96,11 +96,11 @@ async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
     """Send a signal to the main process of containers. A container that exits is restarted according to its service's
     restart policy."""
 
-    async def one(ref: str) -> None:
+    async def kill_one(ref: str) -> None:
         task = await running_task(client, ref)
         await node_client.ask(client, Kill(task=task.id, signal=signal), node=task.node_id)
 
-    await inspection.remove_each(names, one)
+    await inspection.remove_each(names, kill_one)
 
 
 @click.command(cls=GoCommand)
@@ -108,7 +108,7 @@ async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
 @connected
 async def pause(client: Client, names: tuple[str, ...]) -> None:
     """Pause all processes within containers. Their service still counts them as running."""
-    await _paused(client, names, True)
+    await _set_paused(client, names, True)
 
 
 @click.command(cls=GoCommand)
@@ -116,15 +116,15 @@ async def pause(client: Client, names: tuple[str, ...]) -> None:
 @connected
 async def unpause(client: Client, names: tuple[str, ...]) -> None:
     """Unpause all processes within containers."""
-    await _paused(client, names, False)
+    await _set_paused(client, names, False)
 
 
-async def _paused(client: Client, names: Sequence[str], paused: bool) -> None:
-    async def one(ref: str) -> None:
+async def _set_paused(client: Client, names: Sequence[str], paused: bool) -> None:
+    async def set_one(ref: str) -> None:
         task = await running_task(client, ref)
         await node_client.ask(client, Pause(task=task.id, paused=paused), node=task.node_id)
 
-    await inspection.remove_each(names, one)
+    await inspection.remove_each(names, set_one)
 
 
 @click.command(cls=GoCommand)
@@ -173,11 +173,11 @@ async def stats(
     no_trunc: bool,
 ) -> None:
     """Display live resource usage of containers, busiest first, until interrupted."""
-    shares = Shares()
+    shares = CpuShares()
     machines = {each.id: each.description for each in await client.nodes()}
     layout = LAYOUT
     if len(machines) > 1:
-        layout = LAYOUT.showing(
+        layout = LAYOUT.with_columns(
             "Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name"))
         )
     while True:
@@ -188,7 +188,7 @@ async def stats(
             id: shares.share(use, tasks[id].status.started_at) for id, use in figures.items() if id in tasks
         }
         shown = [
-            figures_row(
+            stats_row(
                 Container(name=each.name, service=each.service_name, task=each),
                 figures.get(each.id),
                 busy.get(each.id, 0.0),

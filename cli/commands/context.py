@@ -57,7 +57,7 @@ _endpoint_options = option_set(
 """The options that define a context's endpoint."""
 
 
-def _stored(
+def _context_from_options(
     name: str, description: str | None, base: str, endpoint: str, **given: str | None
 ) -> context_store.Stored:
     """Build a context from the options, taking unset values from the context `base` ("" for none). Raises Invalid if a
@@ -99,7 +99,7 @@ def _stored(
 @click.option("--from", "base", default="", metavar="CONTEXT", help="Copy unset values from this context.")
 def create(name: str, base: str, **options: Any) -> None:
     """Create a context from an SSH login on a manager, or from its address and a client certificate."""
-    context_store.create(_stored(name, base=base, **options))
+    context_store.create(_context_from_options(name, base=base, **options))
     click.echo(name)
     click.echo(f'Successfully created context "{name}"', err=True)
 
@@ -109,7 +109,7 @@ def create(name: str, base: str, **options: Any) -> None:
 @_endpoint_options
 def update(name: str, **options: Any) -> None:
     """Update a context's description, address or certificate."""
-    context_store.update(_stored(name, base=name, **options))
+    context_store.update(_context_from_options(name, base=name, **options))
     click.echo(name)
     click.echo(f'Successfully updated context "{name}"', err=True)
 
@@ -231,7 +231,7 @@ def remove(names: tuple[str, ...], force: bool) -> None:
     """Remove one or more contexts."""
     failures = Failures()
     for name in names:
-        with failures.kept():
+        with failures.collect():
             context_store.remove(name, force=force)
             click.echo(name)
     failures.finish()

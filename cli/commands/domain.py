@@ -10,7 +10,7 @@ import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only
 from cli.lazy import Entry, LazyGroup
-from cli.output.domains import explain, settled
+from cli.output.domains import explain, wait_until_settled
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
@@ -93,7 +93,7 @@ async def renew(client: Client, host: str, detach: bool) -> None:
     await client.renew_certificate(host)
     if detach:
         return
-    found = (await settled(client, lambda each: each.host == host and each.tls != "off"))[:1]
+    found = (await wait_until_settled(client, lambda each: each.host == host and each.tls != "off"))[:1]
     for each in found:
         if each.attempt_failed or each.state == "pending":
             explain(each)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, warn
-from cli.commands.logs import tail_of
+from cli.commands.logs import parse_tail
 from cli.lazy import GoCommand
 from cli.parsing.domains import address
 from pyswarm.api.node_commands import ReadAccessLog
@@ -45,7 +45,7 @@ async def logs(
     Each line has the time, node, client, status, duration, response size and request. Every node keeps its last 10 to
     20 MiB of lines."""
     routes = _routes(await client.services(), names)
-    asked = ReadAccessLog(routes=routes, tail=tail_of(tail), since=moment(since, current_app().now()))
+    asked = ReadAccessLog(routes=routes, tail=parse_tail(tail), since=moment(since, current_app().now()))
     nodes = await ready(client)
 
     def show(entry: Entry) -> None:

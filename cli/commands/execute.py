@@ -190,11 +190,11 @@ async def output(
     """Run a command in a task and return (exit code, stdout, stderr). If `sink` is given, stdout goes there instead."""
     start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
     out, err = io.BytesIO(), io.BytesIO()
-    code = await _run(client, _fed(start, stdin), sink or out, err)
+    code = await _run(client, _feed_input(start, stdin), sink or out, err)
     return code, out.getvalue(), err.getvalue()
 
 
-async def _fed(start: ExecStart, stdin: IO[bytes] | None) -> AsyncIterator[ExecInputMessage]:
+async def _feed_input(start: ExecStart, stdin: IO[bytes] | None) -> AsyncIterator[ExecInputMessage]:
     yield ExecInputMessage(start=start, kind="start")
     if stdin is not None:
         while data := stdin.read(CHUNK):

@@ -25,7 +25,7 @@ from cli.app import (
 )
 from cli.builds.submit import build_on
 from cli.commands.completion import complete, complete_images
-from cli.lazy import Entry, LazyGroup, needless_option, refused_option
+from cli.lazy import Entry, LazyGroup, needless_option, unsupported_option
 from cli.output import inspection
 from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
@@ -61,7 +61,7 @@ LAYOUT = Layout(
     others=("Digest", "CreatedAt", "Containers", "VirtualSize", "SharedSize", "UniqueSize", "Node"),
     headers={"ID": "IMAGE ID", "CreatedSince": "CREATED", "VirtualSize": "SIZE"},
 )
-DIGEST_LAYOUT = LAYOUT.showing("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size")
+DIGEST_LAYOUT = LAYOUT.with_columns("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size")
 
 node_option = click.option(
     "--node",
@@ -75,7 +75,7 @@ all_nodes_option = click.option("--all-nodes", is_flag=True, help="Run on every 
 @click.group(
     cls=LazyGroup,
     entries={
-        "import": Entry("cli.commands.image_files:take", "Create an image from a tarball"),
+        "import": Entry("cli.commands.image_files:import_image", "Create an image from a tarball"),
         "history": Entry("cli.commands.image_files:history", "Show the history of an image"),
         "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin"),
         "save": Entry("cli.commands.image_files:save", "Save images to a tar archive"),
@@ -102,7 +102,7 @@ async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str,
     return [(each.id, each.description.hostname) for each in await node_client.ready(client)]
 
 
-async def _on_each(
+async def _send_to_each(
     client: Client,
     where: Sequence[tuple[str, str]],
     asked: NodeRequest[Answer],
@@ -112,7 +112,7 @@ async def _on_each(
     answers: list[Answer] = []
     failures = inspection.Failures()
     for each, name in where:
-        with failures.kept(f"node {name}" if name else ""):
+        with failures.collect(f"node {name}" if name else ""):
             answers.append(
                 await node_client.ask(client, asked, node=each, say=say or _progress_printer(name))
             )
@@ -121,10 +121,10 @@ async def _on_each(
 
 
 def _progress_printer(name: str) -> node_client.Say:
-    def say(text: str) -> None:
+    def print_line(text: str) -> None:
         click.echo(f"{name}: {text}" if name else text, err=True)
 
-    return say
+    return print_line
 
 
 # ------------------------------------------------------------------------------------------- looking
@@ -182,7 +182,7 @@ def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full:
 @format_option
 @no_trunc_option
 @quiet_option("Only show image IDs.")
-@refused_option("--tree", why=ONE_PLATFORM, flag=True)
+@unsupported_option("--tree", why=ONE_PLATFORM, flag=True)
 @node_option
 @all_nodes_option
 @read_only
@@ -204,7 +204,7 @@ async def list_images(
     if repository:
         pairs.append(("reference", repository))
     where = await targets(client, node, all_nodes)
-    answers = await _on_each(client, where, ListImages(all=everything))
+    answers = await _send_to_each(client, where, ListImages(all=everything))
     found = [
         (name, summary)
         for (_, name), answer in zip(where, answers, strict=True)
@@ -215,14 +215,14 @@ async def list_images(
         shown = list({each["ID"]: each for each in shown}.values())
     layout = DIGEST_LAYOUT if digests else LAYOUT
     if all_nodes:
-        layout = layout.showing("Node", *layout.columns)
+        layout = layout.with_columns("Node", *layout.columns)
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 
 @image.command()
 @click.argument("names", nargs=-1, required=True, metavar="IMAGE...", shell_complete=complete_images())
 @inspect_format_option
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, node: str) -> None:
@@ -240,7 +240,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, node: str
 
 @image.command()
 @click.argument("name", metavar="NAME[:TAG|@DIGEST]")
-@refused_option("-a", "--all-tags", why="pull each tag separately", flag=True)
+@unsupported_option("-a", "--all-tags", why="pull each tag separately", flag=True)
 @needless_option("--disable-content-trust")
 @click.option("--platform", default="", help="Platform to pull, if the image has several (os/arch).")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
@@ -258,9 +258,9 @@ async def pull(client: Client, name: str, platform: str, quiet: bool, node: str,
         if is_interactive() and not quiet:
             title = f"Pulling {reference}" + (f" on {target[1]}" if target[1] else "")
             async with activity(title, current_app().clock) as show:
-                answer = (await _on_each(client, [target], replace(asked, bars=True), show))[0]
+                answer = (await _send_to_each(client, [target], replace(asked, bars=True), show))[0]
         else:
-            answer = (await _on_each(client, [target], asked))[0]
+            answer = (await _send_to_each(client, [target], asked))[0]
         if not quiet:
             click.echo(f"Digest: {answer['digest']}")
             what = "Downloaded newer image" if answer.get("newer", True) else "Image is up to date"
@@ -276,9 +276,9 @@ def _with_registry(reference: str) -> str:
 
 @image.command()
 @click.argument("name", metavar="NAME[:TAG]", shell_complete=complete_images())
-@refused_option("-a", "--all-tags", why="push each tag separately", flag=True)
+@unsupported_option("-a", "--all-tags", why="push each tag separately", flag=True)
 @needless_option("--disable-content-trust")
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
 @node_option
 @connected
@@ -303,14 +303,14 @@ async def push(client: Client, name: str, quiet: bool, node: str) -> None:
 async def tag(client: Client, source: str, target: str, node: str, all_nodes: bool) -> None:
     """Create a tag TARGET_IMAGE that refers to SOURCE_IMAGE."""
     where = await targets(client, node, all_nodes)
-    await _on_each(client, where, TagImage(source=source, target=values.tagged(target)))
+    await _send_to_each(client, where, TagImage(source=source, target=values.tagged(target)))
 
 
 @image.command("rm")
 @click.argument("names", nargs=-1, required=True, metavar="IMAGE...", shell_complete=complete_images())
 @click.option("-f", "--force", is_flag=True, help="Force removal of the image.")
 @click.option("--no-prune", is_flag=True, hidden=True)
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @all_nodes_option
 @connected
@@ -322,8 +322,8 @@ async def remove(
     where = await targets(client, node, all_nodes)
     failures = inspection.Failures()
     for name in names:
-        with failures.kept(), suppress(NotFound) if force else nullcontext():
-            answers = await _on_each(client, where, RemoveImages(references=(name,), force=force))
+        with failures.collect(), suppress(NotFound) if force else nullcontext():
+            answers = await _send_to_each(client, where, RemoveImages(references=(name,), force=force))
             for entry in (entry for answer in answers for entry in answer):
                 click.echo("\n".join(f"{word}: {what}" for word, what in entry.items()))
     failures.finish()
@@ -354,7 +354,7 @@ async def prune(
     if not pruning.confirmed(f"{UNUSED if everything else DANGLING}.", force):
         return
     asked = await unused(client, everything, chosen)
-    answers = await _on_each(client, await targets(client, node, all_nodes), asked)
+    answers = await _send_to_each(client, await targets(client, node, all_nodes), asked)
     deleted = [name for answer in answers for name in answer.get("deleted") or ()]
     pruning.print_deleted("Images", [f"deleted: {name}" for name in deleted])
     reclaimed = sum(int(answer.get("reclaimed") or 0) for answer in answers)
@@ -368,11 +368,11 @@ async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> Pr
         before=chosen.before,
         labels=tuple(chosen.labels),
         without=tuple(chosen.without),
-        keep=tuple(await wanted_by_services(client)),
+        keep=tuple(await needed_by_services(client)),
     )
 
 
-async def wanted_by_services(client: Client) -> list[str]:
+async def needed_by_services(client: Client) -> list[str]:
     """Return the images that services may need again, to scale up from zero or to roll back.
 
     They must not be pruned.
@@ -403,7 +403,7 @@ async def wanted_by_services(client: Client) -> list[str]:
 @click.option("-f", "--file", default="", help="Name of the Dockerfile (default: PATH/Dockerfile).")
 @needless_option("--force-rm")
 @click.option("--iidfile", type=click.Path(dir_okay=False), help="Write the image ID to the file.")
-@refused_option("--isolation", why="Linux containers have only one kind of isolation")
+@unsupported_option("--isolation", why="Linux containers have only one kind of isolation")
 @click.option("--label", multiple=True, help="Set metadata for an image.")
 @click.option("-m", "--memory", default="", metavar="BYTES", help="Memory limit.")
 @click.option(
@@ -416,7 +416,7 @@ async def wanted_by_services(client: Client) -> list[str]:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the build output and print image ID on success.")
 @needless_option("--rm")
 @click.option("--security-opt", multiple=True, help="Security options.")
-@refused_option(
+@unsupported_option(
     "--squash", why="layers are shared between images: use a multi-stage build with COPY instead", flag=True
 )
 @click.option(
@@ -477,7 +477,7 @@ async def build(
         limits={flag.replace("_", "-"): value for flag, value in limits.items() if value},
     )
     for each, name in await targets(client, node, all_nodes):
-        answer = await build_on(client, asked, each, nodes_say(quiet, name))
+        answer = await build_on(client, asked, each, stderr_printer(quiet, name))
         click.echo(answer["id"])
         if iidfile is not None:
             Path(iidfile).write_text(f"sha256:{answer['id']}")
@@ -491,7 +491,7 @@ def build_args(given: Sequence[str]) -> dict[str, str]:
     return {name: value for name, value in found.items() if value is not None}
 
 
-def nodes_say(quiet: bool, name: str = "") -> node_client.Say:
+def stderr_printer(quiet: bool, name: str = "") -> node_client.Say:
     """Return a function that prints progress lines to standard error, or discards them if `quiet`."""
     return (lambda text: None) if quiet else _progress_printer(name)
 

@@ -14,7 +14,7 @@ from cli.app import connected, current_app, format_option, no_trunc_option, quie
 from cli.builds import context_archive
 from cli.commands.completion import complete_images
 from cli.commands.image import ONE_PLATFORM, all_nodes_option, node_option, targets
-from cli.lazy import GoCommand, needless_option, refused_option
+from cli.lazy import GoCommand, needless_option, unsupported_option
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from pyswarm.api.node_commands import ImageHistory, ImportImage, LoadImages, SaveImages
@@ -46,7 +46,7 @@ COMMAND_WIDTH = 45
     help="Print sizes and dates in human-readable format.",
 )
 @no_trunc_option
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @quiet_option("Only show image IDs.")
 @node_option
 @connected
@@ -78,7 +78,7 @@ def _row(step: Mapping[str, Any], now: float, readable: bool, full: bool) -> Str
 @click.command(cls=GoCommand)
 @click.argument("names", nargs=-1, required=True, metavar="IMAGE...", shell_complete=complete_images())
 @click.option("-o", "--output", type=click.Path(dir_okay=False), help="Write to a file, instead of stdout.")
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @connected
 async def save(client: Client, names: tuple[str, ...], output: str | None, node: str) -> None:
@@ -121,7 +121,7 @@ def _input(path: str | None) -> Generator[IO[bytes]]:
 @click.option(
     "-i", "--input", type=click.Path(exists=True, dir_okay=False), help="Read from a file instead of stdin."
 )
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @needless_option("-q", "--quiet")
 @node_option
 @all_nodes_option
@@ -135,7 +135,9 @@ async def load(client: Client, input: str | None, node: str, all_nodes: bool) ->
         raise Invalid("standard input can be read only once: --all-nodes needs --input")
     for each, name in where:
         with _input(input) as file:
-            answer = await node_client.ask(client, LoadImages(), node=each, data=context_archive.pieces(file))
+            answer = await node_client.ask(
+                client, LoadImages(), node=each, data=context_archive.read_chunks(file)
+            )
         _print_loaded(answer["loaded"], name)
 
 
@@ -150,10 +152,10 @@ def _print_loaded(names: Sequence[str], node: str) -> None:
 @click.argument("name", required=False, default="", metavar="[REPOSITORY[:TAG]]")
 @click.option("-c", "--change", multiple=True, help="Apply Dockerfile instruction to the created image.")
 @click.option("-m", "--message", default="", help="Set commit message for imported image.")
-@refused_option("--platform", why=ONE_PLATFORM)
+@unsupported_option("--platform", why=ONE_PLATFORM)
 @node_option
 @connected
-async def take(
+async def import_image(
     client: Client, source: str, name: str, change: tuple[str, ...], message: str, node: str
 ) -> None:
     """Import the contents from a tarball (a root file system) to create an image."""
@@ -166,6 +168,6 @@ async def take(
     )
     target = await node_client.chosen(client, node)
     with nullcontext() if remote else _input(None if source == "-" else source) as file:
-        data = context_archive.pieces(file) if file is not None else None
+        data = context_archive.read_chunks(file) if file is not None else None
         made = await node_client.ask(client, asked, node=target, data=data)
     click.echo(f"sha256:{made['id']}")

@@ -39,7 +39,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
     chosen = [lookups[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
 
     async def fetch(ref: str) -> Struct:
-        return await _first(ref, chosen, kind or "object")
+        return await _first_match(ref, chosen, kind or "object")
 
     await inspection.inspect(names, fetch, lambda found: found, format, strict=True)
 
@@ -68,7 +68,7 @@ def _task_with_container(lookups: Mapping[str, Lookup]) -> Lookup:
     return lookup
 
 
-async def _first(ref: str, lookups: Sequence[Lookup], what: str) -> Struct:
+async def _first_match(ref: str, lookups: Sequence[Lookup], what: str) -> Struct:
     """Look `ref` up as each kind of object, in Docker's order, and return the first match.
 
     Raises NotFound if nothing matches.

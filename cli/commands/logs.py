@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-def tail_of(text: str) -> int:
+def parse_tail(text: str) -> int:
     if text == "all":
         return -1
     if not text.isdigit():
@@ -83,7 +83,7 @@ async def logs(
         services=tuple(each.id for each in services),
         tasks=tuple(each.id for each in tasks),
         follow=follow,
-        tail=tail_of(tail),
+        tail=parse_tail(tail),
         since=moment(since, now),
         until=moment(until, now),
     )

@@ -20,7 +20,7 @@ from cli.app import (
     read_only,
 )
 from cli.commands.completion import complete
-from cli.lazy import LazyGroup, refused, refused_option
+from cli.lazy import LazyGroup, unsupported_command, unsupported_option
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
@@ -47,18 +47,18 @@ def network() -> None:
     """Manage networks."""
 
 
-ATTACHING = "containers are tasks of services: use `pyswarm service update --network-add` or `--network-rm`"
+NO_CONNECT = "containers are tasks of services: use `pyswarm service update --network-add` or `--network-rm`"
 NO_CONFIGS = "every network spans the whole cluster, so there is no per-node network configuration"
-network.add_command(refused("connect", ATTACHING))
-network.add_command(refused("disconnect", ATTACHING))
+network.add_command(unsupported_command("connect", NO_CONNECT))
+network.add_command(unsupported_command("disconnect", NO_CONNECT))
 
 
 @network.command()
 @click.argument("name", metavar="NETWORK")
 @click.option("--attachable", is_flag=True, help="Enable manual container attachment.")
 @click.option("--aux-address", multiple=True, help="Auxiliary IPv4 or IPv6 addresses (name=address).")
-@refused_option("--config-from", why=NO_CONFIGS)
-@refused_option("--config-only", why=NO_CONFIGS, flag=True)
+@unsupported_option("--config-from", why=NO_CONFIGS)
+@unsupported_option("--config-only", why=NO_CONFIGS, flag=True)
 @click.option("-d", "--driver", default="overlay", help="Driver to manage the network.")
 @click.option("--gateway", multiple=True, help="IPv4 or IPv6 gateway of a subnet.")
 @click.option("--ingress", is_flag=True, help="Create the routing-mesh network.")
@@ -135,14 +135,14 @@ def pools(
     """Build one IPAM pool per subnet, with the range, gateway and auxiliary addresses inside it. Raises Invalid for an
     address outside all subnets."""
     found = [_subnet(text) for text in subnets]
-    for index, one in enumerate(found):
+    for index, remove_one in enumerate(found):
         for other in found[index + 1 :]:
-            if one.version == other.version and one.overlaps(other):
+            if remove_one.version == other.version and remove_one.overlaps(other):
                 raise Invalid(
-                    f"multiple overlapping subnet configuration is not supported: {one} and {other}"
+                    f"multiple overlapping subnet configuration is not supported: {remove_one} and {other}"
                 )
 
-    def home(network: _Subnet, what: str, text: str) -> int:
+    def pool_for(network: _Subnet, what: str, text: str) -> int:
         for index, each in enumerate(found):
             same = each.version == network.version
             if same and network.network_address in each and network.broadcast_address in each:
@@ -153,13 +153,13 @@ def pools(
     for what, texts in (("range", ranges), ("gateway", gateways)):
         for text in texts:
             inside = _subnet(text) if what == "range" else ipaddress.ip_network(_address(text))
-            index = home(inside, what, text)
+            index = pool_for(inside, what, text)
             if index in chosen[what]:
                 raise Invalid(f"cannot configure multiple {what}s on the same subnet {found[index]}")
             chosen[what][index] = text
     named: dict[int, dict[str, str]] = {}
     for name, text in values.pairs(auxiliary).items():
-        index = home(ipaddress.ip_network(_address(text)), "aux-address", text)
+        index = pool_for(ipaddress.ip_network(_address(text)), "aux-address", text)
         named.setdefault(index, {})[name] = text
     return tuple(
         IpamPool(
@@ -230,10 +230,10 @@ async def inspect(client: Client, networks: tuple[str, ...], format: str, verbos
 async def remove(client: Client, networks: tuple[str, ...], force: bool) -> None:
     """Remove one or more networks."""
 
-    async def one(ref: str) -> None:
-        await inspection.unless_gone(client.remove("network", ref), force)
+    async def remove_one(ref: str) -> None:
+        await inspection.ignore_missing(client.remove("network", ref), force)
 
-    await inspection.remove_each(networks, one)
+    await inspection.remove_each(networks, remove_one)
 
 
 @network.command()
@@ -256,7 +256,7 @@ async def prune_unused(client: Client, chosen: pruning.Chosen, failures: inspect
     for found in await client.networks([("dangling", "true"), ("type", "custom")]):
         if not chosen.takes(found.spec.labels, found.meta.created_at):
             continue
-        with failures.kept():
+        with failures.collect():
             await client.remove("network", found.id)
             removed.append(found.spec.name)
     pruning.print_deleted("Networks", removed)

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 @click.group(
     cls=LazyGroup,
     entries={"add": Entry("cli.commands.node_add:add", "Install pyswarm on servers over SSH, and join them")},
-    meant={
+    suggestions={
         **dict.fromkeys(("cordon", "pause"), "update --availability pause"),
         **dict.fromkeys(("uncordon", "activate"), "update --availability active"),
         "drain": "update --availability drain",
@@ -155,12 +155,12 @@ async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "
     failures = inspection.Failures()
     own = await client.get(Node, "self")
     for name in sorted(names, key=lambda name: name in ("self", own.id, own.description.hostname)):
-        with failures.kept():
-            click.echo(await _give_role(client, name, role))
+        with failures.collect():
+            click.echo(await _set_role(client, name, role))
     failures.finish()
 
 
-async def _give_role(client: Client, name: str, role: Literal["worker", "manager"]) -> str:
+async def _set_role(client: Client, name: str, role: Literal["worker", "manager"]) -> str:
     """Change a node's role and return Docker's message for the change."""
     found = await client.get(Node, name)
     if found.spec.role == role:
@@ -198,11 +198,11 @@ async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     has left and joined again, its hostname selects the old node, which is down.
     """
 
-    async def one(ref: str) -> None:
+    async def remove_one(ref: str) -> None:
         known, volumes, services = await client.nodes(), await client.volumes(), await client.services()
         found = await client.get(Node, data_loss.node_to_remove(known, ref))
         if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
             confirm_loss(data_loss.removal_warnings(found, known, volumes, services), force=force)
         await client.remove("node", found.id, force=force)
 
-    await inspection.remove_each(nodes, one)
+    await inspection.remove_each(nodes, remove_one)

@@ -95,11 +95,11 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
     for flag, name in _LISTS.items():
         added, removed = given[f"{flag}_add"], given[f"{flag}_rm"]
         if added or removed:
-            found[name] = _changed(present.get(name, ()), added, removed, flag)
+            found[name] = _add_and_remove(present.get(name, ()), added, removed, flag)
     return found
 
 
-def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
+def _add_and_remove(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
     """Return a list or label mapping with entries added and removed.
 
     A generic resource is matched by its kind, such as `gpu`.

@@ -61,7 +61,7 @@ class Noun(Generic[T]):
         kept = Driver(name=driver) if driver else None
         return SecretSpec(name=name, labels=values.pairs(labels), data=data, driver=kept, templating=template)
 
-    async def found(self, client: Client, filters: Sequence[str]) -> list[T]:
+    async def fetch(self, client: Client, filters: Sequence[str]) -> list[T]:
         wanted = values.filters(filters)
         found = await client.list(self.kind, wanted)
         objects = found.secrets if self.kind == "secret" else found.configs
@@ -116,7 +116,7 @@ def _ls(noun: Noun[T]) -> click.Command:
     @read_only
     async def ls(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
         now = current_app().now()
-        shown = [_row(each, now) for each in await noun.found(client, filters)]
+        shown = [_row(each, now) for each in await noun.fetch(client, filters)]
         click.echo(formatted(shown, noun.layout, format, quiet), nl=False)
 
     return ls

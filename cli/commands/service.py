@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 @click.group(
     cls=LazyGroup,
-    meant={"restart": "update --force", "stop": "scale SERVICE=0", "delete": "rm"},
+    suggestions={"restart": "update --force", "stop": "scale SERVICE=0", "delete": "rm"},
     entries={
         "create": Entry("cli.commands.service_edit:create", "Create a new service"),
         "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
@@ -195,7 +195,7 @@ async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None
     failures = inspection.Failures()
     changed: list[str] = []
     for name, count in wanted:
-        with failures.kept(name):
+        with failures.collect(name):
             changed.append(await _scale_one(client, name, count))
             click.echo(f"{name} scaled to {count}")
     if changed:

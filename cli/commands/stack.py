@@ -149,7 +149,7 @@ async def ps(
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have stopped."""
-    from cli.removal import until_gone
+    from cli.removal import wait_until_gone
 
     for name in names:
         check_name(name)
@@ -165,4 +165,4 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         removed.append(name)
     if not detach:
         for name in removed:
-            await until_gone(client, name, timeout)
+            await wait_until_gone(client, name, timeout)

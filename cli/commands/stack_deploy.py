@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from pyswarm.remote.node_client import Say
 
 
-def _each_file(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
+def _split_files(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
     """Split comma-separated values of `-c` into separate files, as Docker does."""
     files: list[str] = []
     for value in given:
@@ -55,7 +55,7 @@ files_option = option_set(
         "--compose-file",
         "files",
         multiple=True,
-        callback=_each_file,
+        callback=_split_files,
         metavar="FILE",
         help="Compose file, or - for stdin.",
     ),

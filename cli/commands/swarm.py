@@ -14,7 +14,7 @@ from cli.lazy import Entry, LazyGroup
 from cli.parsing.parameters import DURATION
 
 UI_PORT = 8443
-PAGE_HINT = """
+UI_HINT = """
 Every manager that has this address serves the web UI at https://MANAGER:{port}. Create a user to sign in with:
 
     pyswarm user create NAME --role viewer
@@ -102,7 +102,7 @@ async def update(
     await client.update(cluster, replace(cluster.spec, **changes))
     click.echo("Swarm updated.")
     if changes.get("ui_addr"):
-        click.echo(PAGE_HINT.format(port=changes["ui_addr"].rpartition(":")[2]))
+        click.echo(UI_HINT.format(port=changes["ui_addr"].rpartition(":")[2]))
     if changes.get("autolock") and not cluster.spec.autolock:
         click.echo(UNLOCK_HINT.format(key=await client.unlock_key()), nl=False)
 

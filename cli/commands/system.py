@@ -29,8 +29,8 @@ LAYOUT = Layout(
     headers={"TotalCount": "TOTAL"},
     quiet="Type",
 )
-IMAGES = image.LAYOUT.showing("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node")
-CONTAINERS = task.CONTAINERS.showing(
+IMAGES = image.LAYOUT.with_columns("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node")
+CONTAINERS = task.CONTAINERS.with_columns(
     "ID", "Image", "Command", "LocalVolumes", "Size", "RunningFor", "Status", "Names"
 )
 VOLUMES = Layout(columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAME"})
@@ -163,7 +163,7 @@ async def prune(
         for each in await node_client.ready(client)
     ]
     if plan is not None:
-        answers.append(("Volumes", await carry_out(client, plan, failures.kept)))
+        answers.append(("Volumes", await carry_out(client, plan, failures.collect)))
     for kind, answer in answers:
         pruning.print_deleted(kind, answer["deleted"])
     reclaimed = sum(answer["reclaimed"] for _, answer in answers)

@@ -148,7 +148,7 @@ async def ps(
     shown = [
         container_row(task, nodes, networks, current_app().now(), no_trunc, sizes, images) for task in found
     ]
-    layout = CONTAINERS.showing(*CONTAINERS.columns, "Size") if size else CONTAINERS
+    layout = CONTAINERS.with_columns(*CONTAINERS.columns, "Size") if size else CONTAINERS
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 

@@ -15,7 +15,7 @@ import click
 
 from cli.app import current_app
 from cli.commands.completion import complete
-from cli.compose.stats import CLEAR, PAUSE, Shares
+from cli.compose.stats import CLEAR, PAUSE, CpuShares
 from cli.lazy import GoCommand
 from cli.output import rows
 from cli.output.table import Layout, formatted, row
@@ -38,7 +38,7 @@ SERVICES = Layout(
 
 
 @dataclass(slots=True)
-class Use:
+class ResourceUsage:
     """The combined resource usage of several containers."""
 
     tasks: int = 0
@@ -72,7 +72,7 @@ class Rates:
 class Watch:
     """Keeps the containers' latest stats between screen refreshes."""
 
-    _shares: Shares = field(default_factory=Shares)
+    _shares: CpuShares = field(default_factory=CpuShares)
     _rates: Rates = field(default_factory=Rates)
 
     def text(
@@ -86,8 +86,8 @@ class Watch:
     ) -> str:
         """Render the screen with as many services as fit, highest CPU usage first."""
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
-        by_node: dict[str, Use] = {each.id: Use() for each in nodes}
-        by_service: dict[str, Use] = {each.id: Use() for each in services}
+        by_node: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in nodes}
+        by_service: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in services}
         seen = {each.task_id: each for each in figures}
         for id, task in running.items():
             for use in (by_node.get(task.node_id), by_service.get(task.service_id)):
@@ -105,7 +105,7 @@ class Watch:
         more = f"... and {len(order) - room} more\n" if len(order) > room else ""
         return f"{first}\n{formatted(shown, SERVICES)}{more}"
 
-    def _add(self, use: Use, figures: ContainerStats | None, task: Task) -> None:
+    def _add(self, use: ResourceUsage, figures: ContainerStats | None, task: Task) -> None:
         if figures is None:
             return
         received, sent = self._rates.of(figures)
@@ -115,7 +115,7 @@ class Watch:
         use.sent += sent
 
 
-def _node(node: Node, use: Use, whole: api.Use | None) -> Struct:
+def _node(node: Node, use: ResourceUsage, whole: api.Use | None) -> Struct:
     """Return a node's row for `top`.
 
     `whole` is the usage of the whole machine; if the agent does not report it, the row shows the total of the
@@ -138,7 +138,7 @@ def _node(node: Node, use: Use, whole: api.Use | None) -> Struct:
     )
 
 
-def _service(service: Service, use: Use, replicas: str) -> Struct:
+def _service(service: Service, use: ResourceUsage, replicas: str) -> Struct:
     return row(
         Service=service.spec.name,
         Replicas=replicas,

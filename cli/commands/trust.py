@@ -96,7 +96,7 @@ def _trusts_only(node: Node, root: str) -> bool:
     return bool(roots) and pki.split(roots) == pki.split(root)
 
 
-def shown(rotation: Rotation) -> str:
+def format_rotation(rotation: Rotation) -> str:
     """Format a rotation's progress as Docker does."""
     lines = [f"desired root digest: {rotation.digest}"]
     for what, count in (("TLS certificates", rotation.certificates), ("CA certificates", rotation.roots)):
@@ -203,7 +203,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
                 raise
             continue
         if now != last and not quiet:
-            text = shown(now)
+            text = format_rotation(now)
             click.echo((f"\x1b[{drawn}F\x1b[J" if drawn and is_terminal() else "") + text)
             drawn = text.count("\n") + 1
         last = now

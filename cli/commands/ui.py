@@ -63,7 +63,7 @@ async def ui(client: Client, port: int, opens: bool) -> None:
         if opens and _has_browser():
             loop.run_in_executor(None, webbrowser.open, address)
         if sys.stdin.isatty():
-            loop.add_reader(0, _typed, invite)
+            loop.add_reader(0, _on_enter, invite)
         await ended.wait()
     finally:
         await runner.cleanup()
@@ -94,7 +94,7 @@ def _has_browser() -> bool:
     return True
 
 
-def _typed(invite: Callable[[], str]) -> None:
+def _on_enter(invite: Callable[[], str]) -> None:
     """Print a new link when the user presses Enter."""
     if os.read(0, 4096):
         invite()

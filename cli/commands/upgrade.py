@@ -15,7 +15,7 @@ from cli.lazy import GoCommand
 from cli.machine import packages
 from cli.machine.status_line import StatusLine
 from cli.machine.upgrading import Step, Upgrade, downgrade_warning
-from node_agent.self_update.installing import PATIENCE
+from node_agent.self_update.installing import RECONNECT_TIMEOUT
 from pyswarm.client import Client
 from pyswarm.concurrency import run_concurrently
 
@@ -30,7 +30,7 @@ from pyswarm.concurrency import run_concurrently
 @click.option(
     "--timeout",
     type=click.FloatRange(min=5),
-    default=PATIENCE,
+    default=RECONNECT_TIMEOUT,
     show_default=True,
     help="Seconds that each node has to become healthy.",
 )
@@ -63,7 +63,7 @@ async def upgrade(
                 status.clear()
                 _announce(steps, chosen.version, check=check)
                 for step in () if check else steps:
-                    result = await run.take(step)
+                    result = await run.upgrade_node(step)
                     status.clear()
                     click.echo(result)
             finally:

@@ -22,7 +22,7 @@ from cli.app import (
 )
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
-from cli.lazy import Entry, LazyGroup, refused_option
+from cli.lazy import Entry, LazyGroup, unsupported_option
 from cli.machine.status_line import StatusLine
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
@@ -65,8 +65,8 @@ LAYOUT = Layout(
 )
 
 
-OF_COPIES = ("Node", "Size", "LastWriter")
-LAYOUT_OF_COPIES = LAYOUT.showing(*LAYOUT.columns, *OF_COPIES)
+REPLICA_COLUMNS = ("Node", "Size", "LastWriter")
+REPLICA_LAYOUT = LAYOUT.with_columns(*LAYOUT.columns, *REPLICA_COLUMNS)
 
 
 @click.group(
@@ -88,7 +88,7 @@ def _cluster_volumes(command: Any) -> Any:
     """Add Docker's flags for CSI cluster volumes to a command, so that using one gives a clear error."""
     names = ("availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing")
     for name in (*names, "topology-preferred", "topology-required", "type"):
-        command = refused_option(f"--{name}", why=NO_CSI)(command)
+        command = unsupported_option(f"--{name}", why=NO_CSI)(command)
     return command
 
 
@@ -136,7 +136,7 @@ async def mountpoint(client: Client) -> str:
 @filter_option
 @format_option
 @quiet_option("Only display volume names.")
-@refused_option("--cluster", why=NO_CSI, flag=True)
+@unsupported_option("--cluster", why=NO_CSI, flag=True)
 @connected
 async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List volumes. Each copy is shown with its node, its size and the service that last wrote to it."""
@@ -144,7 +144,9 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
         await client.volumes(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
     )
     base = "" if quiet else await mountpoint(client)
-    wanted = not quiet and (not format or format == "table" or any(f".{key}" in format for key in OF_COPIES))
+    wanted = not quiet and (
+        not format or format == "table" or any(f".{key}" in format for key in REPLICA_COLUMNS)
+    )
     copies = await all_copies(client, found) if wanted else ()
     shown = [
         row(
@@ -162,7 +164,7 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
         for each in found
         for copy in [copy for copy in copies if copy.volume == each.spec.name] or [None]
     ]
-    click.echo(formatted(shown, LAYOUT_OF_COPIES if copies else LAYOUT, format, quiet), nl=False)
+    click.echo(formatted(shown, REPLICA_LAYOUT if copies else LAYOUT, format, quiet), nl=False)
 
 
 def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
@@ -204,7 +206,7 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
     metavar="NODE",
     help='Node that has the volume\'s data; tasks that mount the volume run on that node ("" for any node).',
 )
-@refused_option("--availability", why=NO_CSI)
+@unsupported_option("--availability", why=NO_CSI)
 @connected
 async def update(client: Client, ref: str, node: str | None) -> None:
     """Set the node that holds a volume's data.
@@ -281,7 +283,7 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
     failures = inspection.Failures()
     made: set[tuple[str, float]] = set()
     for ref in refs:
-        with failures.kept():
+        with failures.collect():
             found = await client.get(Volume, ref)
             # Skip a volume that was already backed up together with an earlier one.
             if (found.node_id, found.backups.at) not in made:
@@ -386,7 +388,7 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
 
     app = current_app()
 
-    async def one(ref: str) -> None:
+    async def remove_one(ref: str) -> None:
         try:
             found = await client.get(Volume, ref)
         except NotFound:
@@ -399,7 +401,7 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
                 last = f", {described['LastWriter']}" if copy.copied_at else _last_written(app, copy)
                 warn(f"{found.spec.name}: {described['Size']} on {described['Node']}{last}")
 
-    await inspection.remove_each(volumes, one)
+    await inspection.remove_each(volumes, remove_one)
 
 
 @volume.command()
@@ -421,7 +423,7 @@ async def prune(client: Client, everything: bool, filters: tuple[str, ...], forc
     if not pruning.confirmed(f"{kind} local volumes not used by at least one container.{listed}", force):
         return
     failures = inspection.Failures()
-    done = await carry_out(client, plan, failures.kept)
+    done = await carry_out(client, plan, failures.collect)
     pruning.print_deleted("Volumes", done["deleted"])
     click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
     failures.finish()

@@ -37,7 +37,7 @@ def why(names: tuple[str, ...]) -> int:
     Without a name, check the whole cluster. The exit code is 1 if anything is unhealthy."""
     app = current_app()
 
-    async def ask(client: Client) -> list[Answer]:
+    async def diagnose_all(client: Client) -> list[Answer]:
         cluster = await _fetch_cluster(client, app.now())
         answers = [each for name in names for each in await _diagnose(client, name, cluster)]
         answers = answers if names else diagnosis.everything(cluster)
@@ -45,7 +45,7 @@ def why(names: tuple[str, ...]) -> int:
             await _show(client, answer)
         return answers
 
-    return int(not all(answer.well for answer in app.run(ask)))
+    return int(not all(answer.well for answer in app.run(diagnose_all)))
 
 
 async def _fetch_cluster(client: Client, now: float) -> Cluster:

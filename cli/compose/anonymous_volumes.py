@@ -29,11 +29,17 @@ Renewed = Literal["never", "changed", "always"]
 """Which containers get new anonymous volumes: none, those that are being replaced anyway, or all."""
 
 
-async def kept(scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Renewed) -> StackSpecs:
+async def name_anonymous_volumes(
+    scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Renewed
+) -> StackSpecs:
     """Return the specs with generated names for the anonymous volumes that Compose files and images declare. Existing
     containers keep their volumes, except as `renew` specifies. `images` maps image names to ids."""
     declared = dict(
-        zip(images, await asyncio.gather(*(_declared(scope, id) for id in images.values())), strict=True)
+        zip(
+            images,
+            await asyncio.gather(*(_image_volume_paths(scope, id) for id in images.values())),
+            strict=True,
+        )
     )
     previous = {each.spec.name: each.spec for each in scope.services}
     services = tuple(
@@ -43,7 +49,7 @@ async def kept(scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, re
     return replace(specs, services=services)
 
 
-async def _declared(scope: Scope, image: str) -> Collection[str]:
+async def _image_volume_paths(scope: Scope, image: str) -> Collection[str]:
     """Return the paths at which the image declares volumes."""
     found = await node_client.ask(scope.client, InspectImage(name=image), node=await scope.node())
     return (found.get("Config") or {}).get("Volumes") or ()
@@ -65,24 +71,24 @@ def with_names(
         # The service was deployed before anonymous volumes got names. Do not recreate its containers just to
         # add them.
         return spec
-    same = _named(spec, known, declared)
+    same = _name_mounts(spec, known, declared)
     changed = previous is None or previous.task != same.task
-    return _named(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same
+    return _name_mounts(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same
 
 
-def _named(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str]) -> ServiceSpec:
+def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str]) -> ServiceSpec:
     mounts = spec.task.container.mounts
     taken = {posixpath.normpath(each.target) for each in mounts}
     more = (Mount(target=each) for each in sorted(declared) if posixpath.normpath(each) not in taken)
     ids = RandomIds()
 
-    def named(mount: Mount) -> Mount:
+    def with_name(mount: Mount) -> Mount:
         if mount.type != "volume" or mount.source:
             return mount
         source = known.get(mount.target) or f"{ids.new_id()}-{_SLOT}"
         return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
 
-    return with_container(spec, mounts=tuple(map(named, (*mounts, *more))))
+    return with_container(spec, mounts=tuple(map(with_name, (*mounts, *more))))
 
 
 async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:

@@ -10,11 +10,11 @@ from typing import Literal
 
 import click
 
-from cli.compose.logs import Following, Printer
+from cli.compose.logs import LogFollower, Printer
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
 from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
-from cli.compose.wait import NotStarted, obstacles, signal_tasks, standing, unhealthy_task_ids
+from cli.compose.wait import NotStarted, obstacles, signal_tasks, startup_status, unhealthy_task_ids
 from cli.signals import INTERRUPTS, handling
 from pyswarm.api import LogsRequest
 from pyswarm.concurrency import first_result, run_concurrently, until_first
@@ -49,7 +49,7 @@ class Foreground:
         self._shown = frozenset(shown)
         self._since = since - MARGIN
         self._abort = abort
-        self._code_from = code_from
+        self._exit_code_from = code_from
         self._grace = grace
         self._options = {
             "prefix": prefix,
@@ -57,12 +57,12 @@ class Foreground:
             "timestamps": timestamps,
         }
         self._interrupts = 0
-        self._pressed = asyncio.Event()
+        self._interrupted = asyncio.Event()
         self._codes: dict[str, int] = {}
         """Exit code of each task that has exited, by task id."""
-        self._first: Container | None = None
+        self._first_exited: Container | None = None
         """The container whose exit caused the others to be stopped."""
-        self._ill = unhealthy_task_ids(scope.tasks)
+        self._unhealthy = unhealthy_task_ids(scope.tasks)
 
     async def run(self, *works: Awaitable[None]) -> int:
         """Stream the logs until the containers exit, and return the exit code.
@@ -73,7 +73,7 @@ class Foreground:
         shown = [each for each in self._services() if short_name(each) in self._shown]
         printer = Printer(shown, apart=True, **self._options)
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
-        log = Following(self._scope.client, request, printer.write)
+        log = LogFollower(self._scope.client, request, printer.write)
         with handling(INTERRUPTS, lambda _: self._interrupt()):
             if shown:
                 names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
@@ -90,7 +90,7 @@ class Foreground:
 
     def _interrupt(self) -> None:
         self._interrupts += 1
-        self._pressed.set()
+        self._interrupted.set()
 
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, stay: bool) -> None:
         """Wait until all containers have been stopped or, unless `stay` is set, have exited without a pending
@@ -102,7 +102,7 @@ class Foreground:
                 await self._stop()
                 return
             over = self._report_exits()
-            if self._first is not None:
+            if self._first_exited is not None:
                 click.echo("Aborting on container exit...", err=True)
                 await self._stop()
                 return
@@ -114,8 +114,8 @@ class Foreground:
             await self._tick()
 
     async def _tick(self) -> None:
-        await first_result(self._pressed.wait(), self._scope.wait_for_change())
-        self._pressed.clear()
+        await first_result(self._interrupted.wait(), self._scope.wait_for_change())
+        self._interrupted.clear()
 
     def _report_exits(self) -> bool:
         """Report the containers that exited since the last check, and return whether all have exited. Raises
@@ -131,10 +131,10 @@ class Foreground:
             if each.task.status.timestamp and each.task.status.timestamp < self._since:
                 continue
             click.echo(f"{each.short} exited with code {exit_code(each.task)}")
-            if self._first is None and not each.restarts and self._aborts_others(each):
-                self._first = each
-        found = standing(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
-        if problems := obstacles(found, services, self._scope.tasks, self._ill):
+            if self._first_exited is None and not each.restarts and self._aborts_others(each):
+                self._first_exited = each
+        found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
+        if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
             raise NotStarted("\n".join(problems))
         return not found.waiting and all(each.over for each in mine)
 
@@ -148,8 +148,8 @@ class Foreground:
         before = self._interrupts
         async with run_concurrently(halt(self._scope, services, self._grace)) as (stopping,):
             while not stopping.done():
-                self._pressed.clear()
-                async with run_concurrently(self._pressed.wait()) as (pressed,):
+                self._interrupted.clear()
+                async with run_concurrently(self._interrupted.wait()) as (pressed,):
                     await until_first(stopping, pressed)
                 if self._interrupts > before:
                     before = self._interrupts
@@ -167,16 +167,16 @@ class Foreground:
         """Return the command's exit code: that of the --exit-code-from service, of the container that caused
         the abort, or of an interrupt.
         """
-        if self._code_from:
+        if self._exit_code_from:
             mine = [
                 each
                 for each in containers(self._scope.services, self._scope.tasks)
-                if each.service == self._code_from
+                if each.service == self._exit_code_from
             ]
             codes = [self._codes[each.task.id] for each in mine if each.task.id in self._codes]
-            if self._first is not None and self._first.service == self._code_from:
-                return exit_code(self._first.task)
+            if self._first_exited is not None and self._first_exited.service == self._exit_code_from:
+                return exit_code(self._first_exited.task)
             return codes[0] if codes else (INTERRUPTED if self._interrupts else 143)
-        if self._first is not None:
-            return exit_code(self._first.task)
+        if self._first_exited is not None:
+            return exit_code(self._first_exited.task)
         return INTERRUPTED if self._interrupts else 0

@@ -84,13 +84,13 @@ def config(
     project = sources.project(_passes(options))
     show_warnings(project.warnings)
     if names:
-        project = _narrowed(project, names)
+        project = _select_services(project, names)
     if _digests(options):
-        project = _pinned(project)
+        project = _pin_images(project)
     if quiet:
         return
     if chosen:
-        text = _listed(project, chosen)
+        text = _list_output(project, chosen)
     elif hash_of:
         text = _hashes(project, hash_of)
     elif options["lock_image_digests"]:
@@ -123,7 +123,7 @@ def _print(text: str, output: str) -> None:
         click.echo(text, nl=False)
 
 
-def _narrowed(project: Project, names: Sequence[str]) -> Project:
+def _select_services(project: Project, names: Sequence[str]) -> Project:
     """Return the project reduced to these services and their dependencies."""
     from cli.compose.local import closure
     from compose.tree import mapping
@@ -147,7 +147,7 @@ def _with_services(project: Project, nodes: dict[str, Node]) -> Project:
 # ------------------------------------------------------------------------------------------- image digests
 
 
-def _pinned(project: Project) -> Project:
+def _pin_images(project: Project) -> Project:
     """Return the project with each image pinned to its current digest in the registry.
 
     Raises NotFound, PermissionDenied or Unavailable, depending on the registry's response."""
@@ -195,7 +195,7 @@ def _locks(project: Project) -> dict[str, object]:
 # ------------------------------------------------------------------------------------------- lists
 
 
-def _listed(project: Project, kind: str) -> str:
+def _list_output(project: Project, kind: str) -> str:
     """Return the output of `--services`, `--images` or another list option."""
     if kind == "environment":
         return "".join(f"{key}={value}\n" for key, value in sorted(project.environment.items()))

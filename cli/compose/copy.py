@@ -21,7 +21,7 @@ from pyswarm.host.unpacking import unpack_data
 from pyswarm.objects import Task
 
 
-class NotCopied(PyswarmError):
+class CopyFailed(PyswarmError):
     """tar failed in the container. The message is its error output."""
 
 
@@ -113,10 +113,10 @@ def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 async def unpack(scope: Scope, task: Task, archive: IO[bytes], place: str) -> None:
-    """Unpack an archive in a directory of a container. Raises NotCopied."""
+    """Unpack an archive in a directory of a container. Raises CopyFailed."""
     code, _, errors = await output(scope.client, task.id, ("tar", "-xf", "-", "-C", place), stdin=archive)
     if code:
-        raise NotCopied(
+        raise CopyFailed(
             f"tar failed in the container: {errors.decode(errors='replace').strip() or f'exit code {code}'}"
         )
 
@@ -129,7 +129,7 @@ async def _download(scope: Scope, task: Task, inside: str, here: str, keep: bool
     with tempfile.TemporaryFile() as file:
         code, _, errors = await output(scope.client, task.id, argv, sink=file)
         if code:
-            raise NotCopied(f"tar failed in the container: {errors.decode(errors='replace').strip()}")
+            raise CopyFailed(f"tar failed in the container: {errors.decode(errors='replace').strip()}")
         file.seek(0)
         if here == "-":
             while data := file.read(1 << 16):

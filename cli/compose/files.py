@@ -133,7 +133,7 @@ class Settings:
     dry_run: bool = False
 
 
-def remember(ctx: click.Context, settings: Settings) -> None:
+def store_settings(ctx: click.Context, settings: Settings) -> None:
     ctx.meta[_KEY] = settings
 
 

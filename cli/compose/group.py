@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from cli.app import warn
-from cli.compose.files import Settings, Sources, explained, remember, show_warnings, warnings_of
+from cli.compose.files import Settings, Sources, explained, show_warnings, store_settings, warnings_of
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 
@@ -50,7 +50,7 @@ _ENTRIES = {
     "wait": Entry(f"{_PS}:wait", "Block until containers of services stop"),
     "watch": Entry("cli.compose.watch:watch", "Rebuild or refresh containers when files are updated"),
 }
-REFUSED = {
+UNSUPPORTED = {
     "commit": "images are created only by `compose build`",
     "export": "images are created only by `compose build`",
     "publish": "share a project by committing its Compose files",
@@ -66,8 +66,8 @@ class _Group(LazyGroup):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args and args[0] in REFUSED:
-            refuse(f"compose {args[0]}", REFUSED[args[0]])
+        if args and args[0] in UNSUPPORTED:
+            refuse(f"compose {args[0]}", UNSUPPORTED[args[0]])
         return super().resolve_command(ctx, args)
 
 
@@ -136,7 +136,7 @@ def compose(
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)
-    remember(ctx, Settings(sources=sources, ansi=ansi, progress=progress, dry_run=dry_run))
+    store_settings(ctx, Settings(sources=sources, ansi=ansi, progress=progress, dry_run=dry_run))
 
 
 source_options = option_set(

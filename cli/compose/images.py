@@ -11,7 +11,7 @@ import click
 from cli import credentials
 from cli.app import warn
 from cli.compose.files import settings
-from cli.compose.local import checked, closure, only
+from cli.compose.local import checked, closure, select_services
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, report_step, specs_of
 from cli.compose.state import containers
 from cli.output.activity import activity, is_interactive
@@ -53,7 +53,9 @@ async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = F
     async def build(each: Build) -> None:
         report_step("Image", each.image, "Building")
         if not settings().dry_run:
-            await build_one(scope.client, each, quiet=quiet or not _for_humans(), node=await scope.node())
+            await build_one(
+                scope.client, each, quiet=quiet or not _allows_free_text(), node=await scope.node()
+            )
             report_step("Image", each.image, "Built")
 
     await run_builds(builds, build)
@@ -64,7 +66,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
     if settings().dry_run:
         return
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
-    if quiet or not _for_humans() or not is_interactive():
+    if quiet or not _allows_free_text() or not is_interactive():
         await node_client.ask(scope.client, asked, node=await scope.node())
     else:
         async with activity(f"Pulling {reference}", scope.app.clock) as show:
@@ -73,7 +75,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
         report_step("Image", reference, "Pulled")
 
 
-def _for_humans() -> bool:
+def _allows_free_text() -> bool:
     """Return whether the --progress mode allows free-form text in addition to Docker Compose's own progress lines."""
     return settings().progress not in ("json", "quiet")
 
@@ -140,7 +142,7 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
     specs = specs_of(project)
     if not names:
         return specs
-    return only(specs, closure(project, names) if deps else names)
+    return select_services(specs, closure(project, names) if deps else names)
 
 
 @click.command(cls=ComposeCommand)
@@ -296,7 +298,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
                 Platform=f"{found.get('Os', 'linux')}/{found.get('Architecture', '')}",
                 ID=human.short(identifier),
                 Size=human.decimal_size(found.get("Size", 0)),
-                CreatedSince=human.ago(_created(found.get("Created")), scope.app.now()),
+                CreatedSince=human.ago(_creation_time(found.get("Created")), scope.app.now()),
             )
         )
     if quiet:
@@ -305,7 +307,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
         click.echo(formatted(shown, IMAGES, "" if format == "table" else format), nl=False)
 
 
-def _created(value: Any) -> float:
+def _creation_time(value: Any) -> float:
     """Return an image's creation time from the text or number that its node reported."""
     from pyswarm.docker.time_parsing import parse_rfc3339
 

@@ -83,7 +83,7 @@ def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
     return frozenset(found)
 
 
-def only(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
+def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
     """Return the specs reduced to these services (short names). Dependencies on omitted services are dropped."""
     wanted = {f"{specs.stack}_{name}" for name in names}
     kept = [each for each in specs.services if each.name in wanted]

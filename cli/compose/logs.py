@@ -76,7 +76,7 @@ class Printer:
         out.flush()
 
 
-class Following:
+class LogFollower:
     """Follows the logs of some services, and resumes if the manager becomes unavailable."""
 
     def __init__(self, client: Client, request: LogsRequest, write: Callable[[LogMessage], None]) -> None:
@@ -142,7 +142,7 @@ async def logs(
         services=() if tasks else tuple(each.id for each in services),
         tasks=tasks,
         follow=follow,
-        tail=plain.tail_of(tail),
+        tail=plain.parse_tail(tail),
         since=plain.moment(since, now),
         until=plain.moment(until, now),
     )

@@ -39,7 +39,7 @@ PLUGIN_DIRECTORIES = (
 )
 STOP_TIMEOUT = 10.0
 """Seconds between SIGTERM and SIGKILL for a provider that is interrupted."""
-LONGEST_LINE = 1 << 20
+MAX_LINE = 1 << 20
 """Maximum size of one message, in bytes."""
 
 
@@ -131,7 +131,7 @@ async def _call(project: Project, name: str, provider: Provider, command: str) -
     environment = {**os.environ, **project.environment}
     found: dict[str, str] = {}
     async with spawn(
-        path, *argv, stderr=None, env=environment, cwd=project.directory, limit=LONGEST_LINE
+        path, *argv, stderr=None, env=environment, cwd=project.directory, limit=MAX_LINE
     ) as process:
         assert process.stdout is not None
         try:
@@ -214,7 +214,7 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
     )
 
 
-def given(specs: StackSpecs, project: Project, provided: Provided) -> StackSpecs:
+def with_provider_variables(specs: StackSpecs, project: Project, provided: Provided) -> StackSpecs:
     """Return the specs with the providers' variables added to the environment of dependent services."""
     services: list[Any] = []
     for spec in specs.services:

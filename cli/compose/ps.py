@@ -200,7 +200,7 @@ async def port(scope: Scope, index: int, protocol: str, name: str, private: int)
     raise NotFound(f"no port {private}/{protocol} for container {scope.name}-{name}-{found.slot or 1}")
 
 
-def moment(before: Task | None, now: Task) -> str:
+def event_action(before: Task | None, now: Task) -> str:
     """Return Docker's event action for a change of a container, or "" if there is none."""
     was = container_state.state(before) if before is not None else ""
     state = container_state.state(now)
@@ -246,18 +246,18 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
             if last and event.time > last:
                 return
             new = event.object.service
-            if new is not None and _meant(new, scope.name, names):
+            if new is not None and _is_selected(new, scope.name, names):
                 services[new.id] = new
             found = event.object.task
             if found is None or found.service_id not in services:
                 continue
             before, known[found.id] = known.get(found.id), found
-            action = "destroy" if event.action == "remove" else moment(before, found)
+            action = "destroy" if event.action == "remove" else event_action(before, found)
             if action:
                 _show_event(container_of(services[found.service_id], found), action, event.time, as_json)
 
 
-def _meant(service: Service, project: str, names: Sequence[str]) -> bool:
+def _is_selected(service: Service, project: str, names: Sequence[str]) -> bool:
     return service.spec.labels.get(STACK_LABEL) == project and (not names or short_name(service) in names)
 
 
@@ -319,24 +319,24 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
             reported[each.task.id] = exit_code(each.task)
             click.echo(f'container "{each.name}" exited with status code {exit_code(each.task)}')
         if down_project and reported:
-            await _drop(scope)
+            await _remove_project(scope)
             break
         if all(each.task.id in reported for each in mine):
             break
         await scope.wait_for_change()
         await scope.refresh()
-        services = _still(services, scope.services)
+        services = _remaining(services, scope.services)
         if not services:
             break
     return list(reported.values())[-1] if reported else 0
 
 
-def _still(before: Sequence[Service], now: Sequence[Service]) -> list[Service]:
+def _remaining(before: Sequence[Service], now: Sequence[Service]) -> list[Service]:
     ids = {each.id for each in before}
     return [each for each in now if each.id in ids]
 
 
-async def _drop(scope: Scope) -> None:
+async def _remove_project(scope: Scope) -> None:
     from cli.compose.services import discard
 
     await discard(scope, scope.chosen((), one_offs=True))

@@ -20,9 +20,9 @@ import click
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
-from cli.compose.provider import given, providers
+from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
-from cli.compose.services import UpOptions, bring, request
+from cli.compose.services import UpOptions, bring_up, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, report_step, specs_of
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
@@ -152,19 +152,21 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     base = await _base(scope, specs, service, options)
     needed = local.closure(project, [service]) - {service}
     if not options["no_deps"] and (found := providers(project, [service])):
-        whole = given(replace(specs, services=(base,)), project, await provide(project, found, "up"))
+        whole = with_provider_variables(
+            replace(specs, services=(base,)), project, await provide(project, found, "up")
+        )
         base = whole.services[0]
         needed -= set(found)
     if settings().progress == "auto" and options["quiet"]:
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
         how = UpOptions(no_recreate=True, remove_orphans=options["remove_orphans"])
-        await bring(scope, local.only(specs, needed), how)
+        await bring_up(scope, local.select_services(specs, needed), how)
     else:
         await _resources(scope, specs)
     tty = not options["no_tty"] and not options["detach"] and terminals()
     stdin = not options["detach"] and bool(options["interactive"]) and (tty or has_input())
-    spec = local.one_off(base, project.name, _wanted(scope, project, service, argv, options, tty, stdin))
+    spec = local.one_off(base, project.name, _overrides(scope, project, service, argv, options, tty, stdin))
     if not options["no_deps"]:
         spec = replace(spec, depends_on=base.depends_on)
     report_step("Container", spec.name, "Creating")
@@ -189,7 +191,7 @@ def has_input() -> bool:
 
 async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[str, Any]) -> ServiceSpec:
     """Make sure that the service's image is on the project's node, and return the service's spec for that node."""
-    mine = local.only(specs, [service])
+    mine = local.select_services(specs, [service])
     images = await prepare(
         scope,
         mine,
@@ -209,7 +211,7 @@ async def _resources(scope: Scope, specs: StackSpecs) -> None:
     await scope.client.deploy(request(replace(specs, services=())))
 
 
-def _wanted(
+def _overrides(
     scope: Scope,
     project: Project,
     service: str,
@@ -327,7 +329,7 @@ class Foreground:
         ended = False
         try:
             async with run_concurrently(self._work()) as (work,):
-                with handling(INTERRUPTS, lambda number: self._interrupted(number, work)):
+                with handling(INTERRUPTS, lambda number: self._on_signal(number, work)):
                     code = await work
             ended = True
             return code
@@ -346,7 +348,7 @@ class Foreground:
                 with contextlib.suppress(NotFound):
                     await self._client.remove("service", self._made.id)
 
-    def _interrupted(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
+    def _on_signal(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
         self._interrupts += 1
         if self._task is None or self._interrupts > 1:
             work.cancel()
@@ -354,7 +356,7 @@ class Foreground:
         asked = Kill(task=self._task.id, signal=number.name)
         self._sending.start(node_client.ask(self._client, asked, node=self._task.node_id))
 
-    async def _started(self) -> Task | None:
+    async def _current_task(self) -> Task | None:
         """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
         task = await self._watcher.task()
         if task is None:
@@ -367,26 +369,26 @@ class Foreground:
 
     async def _work(self) -> int:
         while True:
-            task = await self._started()
+            task = await self._current_task()
             if task is not None and task.status.state >= TaskState.STARTING:
                 break
             await self._watcher.wait_for_change()
         if not alive(task.status.state):
             return exit_code(task)
         self._task = task
-        async with run_concurrently(self._attached(task), self._failed()) as (streams, failure):
+        async with run_concurrently(self._attach(task), self._raise_on_failure()) as (streams, failure):
             await until_first(streams, failure)
             return (streams if streams.done() else failure).result()
 
-    async def _failed(self) -> int:
+    async def _raise_on_failure(self) -> int:
         """Raise NotStarted if the container cannot be created; otherwise wait forever."""
         while True:
-            task = await self._started()
+            task = await self._current_task()
             if task is not None and task.status.state >= TaskState.RUNNING:
                 await asyncio.Event().wait()
             await self._watcher.wait_for_change()
 
-    async def _attached(self, task: Task) -> int:
+    async def _attach(self, task: Task) -> int:
         from cli.commands.execute import attach
         from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 
@@ -404,9 +406,9 @@ class Foreground:
                 raise _DetachedError from None
             raise
         except NotFound as error:
-            return await self._end(error)
+            return await self._early_exit_code(error)
 
-    async def _end(self, error: NotFound) -> int:
+    async def _early_exit_code(self, error: NotFound) -> int:
         """Return the exit code of a container that exited before the client could attach.
 
         Raises NotStarted if the container could not start, and `error` if the node reports neither outcome
@@ -414,7 +416,7 @@ class Foreground:
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REPORTED):
-                while (task := await self._started()) is not None:
+                while (task := await self._current_task()) is not None:
                     if not alive(task.status.state):
                         return exit_code(task)
                     await self._watcher.wait_for_change()

@@ -10,20 +10,20 @@ from cli.compose import anonymous_volumes
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
-from cli.compose.provider import given, providers
+from cli.compose.provider import providers, with_provider_variables
 from cli.compose.provider import run as provide
 from cli.compose.session import Scope, note, report_step
 from cli.compose.state import (
     container_name,
     containers,
-    ended,
+    desired_count,
+    has_exited_container,
     is_one_off,
-    of_service,
+    service_containers,
     short_name,
-    wants,
 )
-from cli.compose.wait import until_ended, until_started
-from cli.removal import until_gone
+from cli.compose.wait import wait_until_started, wait_until_stopped
+from cli.removal import wait_until_gone
 from pyswarm.api import DeployAction, DeployRequest
 from pyswarm.api.node_commands import Restart
 from pyswarm.objects import Service, alive
@@ -57,7 +57,7 @@ class UpOptions:
     remove_orphans: bool = False
 
     @classmethod
-    def among(cls, **flags: Any) -> UpOptions:
+    def from_flags(cls, **flags: Any) -> UpOptions:
         """Build the options from the command's parsed flags, ignoring the flags that are not among them."""
         return cls(**{each.name: flags[each.name] for each in fields(cls) if each.name in flags})
 
@@ -67,7 +67,7 @@ class UpOptions:
         return self.force_recreate if asked else self.always_recreate_deps
 
 
-async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
+async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
     """Build and pull images, run providers, deploy, and restart exited containers. Returns the ids of the services."""
     images = await prepare(
         scope,
@@ -80,16 +80,18 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     )
     project = scope.loaded()
     specs = local.localized(specs, project, await scope.node(), images)
-    specs = await anonymous_volumes.kept(scope, specs, images, renew=_renewed(options))
+    specs = await anonymous_volumes.name_anonymous_volumes(
+        scope, specs, images, renew=_volume_renewal(options)
+    )
     found = [] if options.no_start else providers(project, options.providers)
     if found:
-        specs = given(specs, project, await provide(project, found, "up"))
+        specs = with_provider_variables(specs, project, await provide(project, found, "up"))
     if not specs.services:
         return []
     specs = local.scaled(specs, local.parse_scales(options.scales))
     local.check_ports(specs)
     if options.no_start:
-        specs = replace(specs, services=tuple(_unstarted(scope, each) for each in specs.services))
+        specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
         specs = _without_changes(scope, specs)
     previous = {each.id for each in scope.tasks}
@@ -113,7 +115,7 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     return [each.id for each in mine]
 
 
-def _renewed(options: UpOptions) -> anonymous_volumes.Renewed:
+def _volume_renewal(options: UpOptions) -> anonymous_volumes.Renewed:
     """Return when `up` should replace anonymous volumes, according to its flags."""
     if not options.renew_anon_volumes:
         return "never"
@@ -138,7 +140,11 @@ def _report(action: DeployAction) -> None:
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
     """Print one line per container of a service, showing what will happen to it."""
     previous = next((each for each in scope.services if each.spec.name == spec.name), None)
-    had = {each.name: each for each in of_service(previous, scope.tasks)} if previous is not None else {}
+    had = (
+        {each.name: each for each in service_containers(previous, scope.tasks)}
+        if previous is not None
+        else {}
+    )
     same = previous is not None and not forced and (not changed or previous.spec.task == spec.task)
     for slot in range(1, spec.mode.replicas + 1):
         current = had.get(container_name(spec, slot))
@@ -151,10 +157,10 @@ def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced
         report_step("Container", container_name(spec, slot), word)
 
 
-def _unstarted(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
+def _spec_for_create(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec as `create` deploys it: unchanged if the service is already running, and stopped otherwise."""
     running = next((each for each in scope.services if each.spec.name == spec.name), None)
-    return spec if running is not None and wants(running) else local.stopped(spec)
+    return spec if running is not None and desired_count(running) else local.stopped(spec)
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
@@ -196,12 +202,12 @@ async def _recreate(
         ]
         if not kept:
             continue
-        if options.forces(each.spec.name, scope.name) or ended(each, scope.tasks):
+        if options.forces(each.spec.name, scope.name) or has_exited_container(each, scope.tasks):
             await scope.amend(each, lambda spec: spec, force=True)
     await scope.refresh()
 
 
-def needed_by(scope: Scope, services: Sequence[Service]) -> list[Service]:
+def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service]:
     """Return the services and their dependencies within the project, dependencies first."""
     left = {each.spec.name: each for each in (*scope.services, *services)}
     found: list[Service] = []
@@ -217,11 +223,11 @@ def needed_by(scope: Scope, services: Sequence[Service]) -> list[Service]:
     return found
 
 
-async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
+async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]:
     """Start stopped services, and recreate the containers of services that have exited. Returns the service ids."""
     ids: list[str] = []
     for each in services:
-        again = each.spec.stopped or ended(each, scope.tasks)
+        again = each.spec.stopped or has_exited_container(each, scope.tasks)
         if settings().dry_run:
             report_step("Service", short_name(each), "Starting")
             continue
@@ -232,14 +238,14 @@ async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
 
 async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
     """Restart a service's containers and wait until all are running. Running containers keep their writable layer."""
-    mine = of_service(service, scope.tasks)
+    mine = service_containers(service, scope.tasks)
     again = [each for each in mine if each.runs]
     if service.spec.stopped or len(again) < max(1, len(mine)):
         old = {each.task.id for each in mine}
         await scope.amend(service, local.started, force=True)
         if grace is not None:
-            await until_ended(scope, [service.id], grace=grace, verb="Stopped", tasks=old)
-        await until_started(scope, [service.id])
+            await wait_until_stopped(scope, [service.id], grace=grace, verb="Stopped", tasks=old)
+        await wait_until_started(scope, [service.id])
         return
     for each in again:
         report_step("Container", each.name, "Restarting")
@@ -250,7 +256,7 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
 async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
     """Stop services in reverse dependency order. They keep their replica counts."""
     ids: list[str] = []
-    for each in reversed(needed_by(scope, services)):
+    for each in reversed(with_dependencies(scope, services)):
         if each not in services or each.spec.mode.kind != "replicated":
             continue
         if not settings().dry_run:
@@ -259,7 +265,7 @@ async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -
             report_step("Service", short_name(each), "Stopping")
         ids.append(each.id)
     if not settings().dry_run:
-        await until_ended(scope, ids, grace=grace, verb="Stopped")
+        await wait_until_stopped(scope, ids, grace=grace, verb="Stopped")
 
 
 async def discard(
@@ -267,7 +273,7 @@ async def discard(
 ) -> None:
     """Remove services, dependents first, and wait until their containers are gone. Their anonymous volumes are deleted
     only with `volumes`."""
-    ordered = list(reversed(needed_by(scope, services)))
+    ordered = list(reversed(with_dependencies(scope, services)))
     ids = {each.id for each in services}
     tasks = [each for each in scope.tasks if each.service_id in ids]
     still = [each.name for each in containers(services, tasks) if not alive(each.task.status.state)]
@@ -277,8 +283,8 @@ async def discard(
             continue
         await scope.client.remove("service", each.id)
     if services and not settings().dry_run:
-        await until_ended(scope, ids, grace=timeout, verb="Removed")
-        await until_gone(scope.client, scope.name, services=ids)
+        await wait_until_stopped(scope, ids, grace=timeout, verb="Removed")
+        await wait_until_gone(scope.client, scope.name, services=ids)
         await node_client.removal(scope.client, tasks)
         if volumes:
             await anonymous_volumes.remove(scope, services, tasks)

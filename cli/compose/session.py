@@ -168,7 +168,7 @@ def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
     sources = settings().sources
     if not needed and not sources.files and (name := _name_without_file(sources)):
         return name, None
-    project = sources.project(use=_converted if needed else None)
+    project = sources.project(use=_convert if needed else None)
     return project.name, project
 
 
@@ -189,7 +189,7 @@ def _name_without_file(sources: Sources) -> str:
     return ""
 
 
-def _converted(project: Project) -> StackSpecs:
+def _convert(project: Project) -> StackSpecs:
     from compose.convert import convert_stack
 
     return convert_stack(project, project.name, one_machine=True)
@@ -200,18 +200,20 @@ def specs_of(project: Project) -> StackSpecs:
     from compose.deployment import with_tag
 
     with explained():
-        specs = _converted(project)
+        specs = _convert(project)
     shown = warnings_of(project, specs, settings().sources.strict)
-    show_warnings([each for each in shown if "has no effect: " not in each.message or _matters(each.path)])
+    show_warnings(
+        [each for each in shown if "has no effect: " not in each.message or _is_relevant(each.path)]
+    )
     return replace(specs, services=tuple(map(with_tag, specs.services)))
 
 
-_FOR_CLUSTERS = ("develop", "attach", "provider")
+_SINGLE_MACHINE_ATTRIBUTES = ("develop", "attach", "provider")
 """Attributes that have no effect in a stack but do apply to a single-machine project."""
 
 
-def _matters(path: str) -> bool:
-    return not any(part in path.split(".") for part in _FOR_CLUSTERS)
+def _is_relevant(path: str) -> bool:
+    return not any(part in path.split(".") for part in _SINGLE_MACHINE_ATTRIBUTES)
 
 
 def in_project(

@@ -110,7 +110,7 @@ def exit_code(task: Task) -> int:
     return 0 if task.status.state in (TaskState.COMPLETE, TaskState.SHUTDOWN, TaskState.REMOVE) else 1
 
 
-def wants(service: Service) -> int:
+def desired_count(service: Service) -> int:
     """Return the number of containers that the service should be running."""
     return 0 if service.spec.stopped else slots(service)
 
@@ -120,15 +120,15 @@ def slots(service: Service) -> int:
     return service.spec.mode.replicas if service.spec.mode.kind == "replicated" else 0
 
 
-def of_service(service: Service, tasks: Sequence[Task]) -> list[Container]:
+def service_containers(service: Service, tasks: Sequence[Task]) -> list[Container]:
     """Return the service's containers, leaving out those beyond its current replica count."""
     return [each for each in containers([service], tasks) if each.task.slot <= max(slots(service), 1)]
 
 
-def ended(service: Service, tasks: Sequence[Task]) -> bool:
+def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
     """Return whether a service that should be running has a container that exited and will not restart. `up` and
     `start` recreate such a service."""
-    return wants(service) > 0 and any(each.over for each in of_service(service, tasks))
+    return desired_count(service) > 0 and any(each.over for each in service_containers(service, tasks))
 
 
 def colour(index: int) -> str:

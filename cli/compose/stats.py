@@ -40,7 +40,7 @@ CLEAR = "\x1b[H\x1b[2J"
 
 
 @dataclass(slots=True)
-class Shares:
+class CpuShares:
     """Computes each container's CPU usage from the reports seen so far."""
 
     _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
@@ -58,7 +58,7 @@ class Shares:
         return self._shares.get(figures.task_id, 0.0)
 
 
-def figures_row(
+def stats_row(
     each: Container, use: ContainerStats | None, share: float, memory: int, full: bool, node: str = ""
 ) -> Struct:
     """Build a table row, with dashes if there are no stats for the container. `memory` is the node's total memory."""
@@ -94,7 +94,7 @@ async def stats(
     scope: Scope, everything: bool, format: str, no_stream: bool, no_trunc: bool, names: tuple[str, ...]
 ) -> None:
     """Display live resource usage of containers until interrupted."""
-    shares = Shares()
+    shares = CpuShares()
     memory = {each.id: each.description.resources.memory for each in await scope.client.nodes()}
     while True:
         shown = await _rows(scope, names, shares, memory, everything, no_trunc)
@@ -109,7 +109,7 @@ async def stats(
 async def _rows(
     scope: Scope,
     names: Sequence[str],
-    shares: Shares,
+    shares: CpuShares,
     memory: Mapping[str, int],
     everything: bool,
     full: bool,
@@ -123,5 +123,5 @@ async def _rows(
             continue
         use = figures.get(each.task.id) if runs else None
         share = shares.share(use, each.task.status.started_at) if use is not None else 0.0
-        shown.append(figures_row(each, use, share, memory.get(each.task.node_id, 0), full))
+        shown.append(stats_row(each, use, share, memory.get(each.task.node_id, 0), full))
     return shown

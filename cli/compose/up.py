@@ -11,10 +11,10 @@ from cli.compose import local as local
 from cli.compose.attach import Foreground
 from cli.compose.files import settings
 from cli.compose.provider import providers
-from cli.compose.services import UpOptions, begin, bring, needed_by, restarted
+from cli.compose.services import UpOptions, bring_up, restarted, start_services, with_dependencies
 from cli.compose.session import ComposeCommand, Scope, in_project, refuse, report_step, specs_of
 from cli.compose.state import container_name, short_name
-from cli.compose.wait import task_ids_by_name, until_started
+from cli.compose.wait import task_ids_by_name, wait_until_started
 from cli.compose.watch import watching
 from cli.lazy import option_set
 from pyswarm.errors import Invalid, NotFound
@@ -93,16 +93,16 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
     specs = _selected(scope, names, bool(options["no_deps"]))
     meant = [] if options["no_deps"] and names else names or list(scope.loaded().services)
     before = task_ids_by_name(scope)
-    ids = await bring(scope, specs, UpOptions.among(names=names, providers=meant, **options))
+    ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=meant, **options))
     if options["no_start"] or settings().dry_run:
         return None
     if options["detach"] or options["until_healthy"]:
         timeout = options["wait_timeout"] if options["until_healthy"] else None
-        await until_started(
+        await wait_until_started(
             scope, ids, healthy=bool(options["until_healthy"]), timeout=timeout, before=before
         )
         return None
-    shown = _shown(scope, names, options)
+    shown = _logged_services(scope, names, options)
     view = Foreground(
         scope,
         ids,
@@ -152,13 +152,13 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
     if names:
         for name in names:
             local.checked(project, name)
-        specs = local.only(specs, names if no_deps else local.closure(project, names))
+        specs = local.select_services(specs, names if no_deps else local.closure(project, names))
     if not specs.services and not providers(project, names or None):
         raise Invalid("no service selected")
     return specs
 
 
-def _shown(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
+def _logged_services(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
     """Return the services whose logs are shown."""
     project = scope.loaded()
     if options["attach"]:
@@ -187,7 +187,9 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
     """Create images, networks, volumes and services without starting the services."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
-    await bring(scope, _selected(scope, names, False), UpOptions.among(names=names, no_start=True, **options))
+    await bring_up(
+        scope, _selected(scope, names, False), UpOptions.from_flags(names=names, no_start=True, **options)
+    )
 
 
 # ------------------------------------------------------------------------------------------- start, restart
@@ -205,9 +207,9 @@ async def start(
     chosen = scope.chosen(names)
     if not chosen:
         raise NotFound(f"project {scope.name} has no containers to start: create them with `compose up`")
-    ids = await begin(scope, needed_by(scope, chosen))
+    ids = await start_services(scope, with_dependencies(scope, chosen))
     if ids:
-        await until_started(scope, ids, healthy=until_healthy, timeout=wait_timeout)
+        await wait_until_started(scope, ids, healthy=until_healthy, timeout=wait_timeout)
 
 
 @click.command(cls=ComposeCommand)
@@ -221,7 +223,7 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
     if scope.project is not None and names and not no_deps:
         more = local.dependents(scope.project, names)
         chosen = [each for each in scope.chosen(()) if short_name(each) in more]
-    chosen = [each for each in needed_by(scope, chosen) if each in chosen]
+    chosen = [each for each in with_dependencies(scope, chosen) if each in chosen]
     if settings().dry_run:
         for each in chosen:
             report_step("Service", short_name(each), "Restarting")
@@ -252,6 +254,6 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
             await scope.amend(each, lambda spec, n=count: local.with_replicas(local.started(spec), n))
             ids.append(each.id)
     if not settings().dry_run:
-        linked = [] if no_deps else [each for each in needed_by(scope, chosen) if each not in chosen]
-        ids += await begin(scope, linked)
-        await until_started(scope, ids, before=before)
+        linked = [] if no_deps else [each for each in with_dependencies(scope, chosen) if each not in chosen]
+        ids += await start_services(scope, linked)
+        await wait_until_started(scope, ids, before=before)

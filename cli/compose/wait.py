@@ -9,7 +9,15 @@ from dataclasses import dataclass, field
 
 from cli.app import warn
 from cli.compose.session import Scope, report_step
-from cli.compose.state import Container, container_of, containers, exit_code, of_service, stage, wants
+from cli.compose.state import (
+    Container,
+    container_of,
+    containers,
+    desired_count,
+    exit_code,
+    service_containers,
+    stage,
+)
 from cli.removal import on_live_nodes
 from pyswarm.api.node_commands import Kill
 from pyswarm.errors import NotFound, PyswarmError
@@ -30,7 +38,7 @@ class NotStarted(PyswarmError):
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class StartupStatus:
     """The containers of some services, sorted into those that have started, are still starting, or have failed."""
 
     done: tuple[Container, ...]
@@ -43,14 +51,14 @@ class Standing:
     """
 
 
-def standing(
+def startup_status(
     services: Sequence[Service],
     tasks: Sequence[Task],
     *,
     healthy: bool,
     now: float,
     completing: Collection[str] = (),
-) -> Standing:
+) -> StartupStatus:
     """Classify the containers as done, waiting or failed. Done means started or, with `healthy`, running and healthy; a
     container of a service in `completing` is also done once it exits with 0. Surplus containers count as waiting until
     they have stopped."""
@@ -59,7 +67,7 @@ def standing(
     failed: list[str] = []
     keys: dict[str, object] = {}
     for service in services:
-        mine = [c for c in of_service(service, tasks) if up_to_date(service, c.task)]
+        mine = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
         for each in mine:
             completed = (
                 service.spec.name in completing and stage(each.task) == "exited" and not exit_code(each.task)
@@ -72,20 +80,20 @@ def standing(
             ):
                 done.append(each)
             else:
-                waiting.append(_why(each, now))
+                waiting.append(_pending_line(each, now))
                 keys[waiting[-1]] = (
                     each.name,
                     each.task.status.state,
                     change_key(pending_reason(each.task, now)),
                 )
-        waiting += [f"{service.spec.name}: no container yet"] * max(0, wants(service) - len(mine))
+        waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(mine))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
             f"{each.name}: stopping"
             for each in containers([service], leaving)
             if alive(each.task.status.state)
         ]
-    return Standing(tuple(done), tuple(waiting), tuple(failed), keys)
+    return StartupStatus(tuple(done), tuple(waiting), tuple(failed), keys)
 
 
 def _problem(each: Container, healthy: bool) -> str:
@@ -104,7 +112,7 @@ def _problem(each: Container, healthy: bool) -> str:
             return ""
 
 
-def _why(each: Container, now: float) -> str:
+def _pending_line(each: Container, now: float) -> str:
     reason = waits_for(each.task, now)
     return f"{each.name}: {each.task.status.state.name.lower()}" + (f": {reason}" if reason else "")
 
@@ -119,7 +127,7 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
             target = by_name.get(dependency.service)
             if target is None or not dependency.required:
                 continue
-            for each in of_service(target, tasks):
+            for each in service_containers(target, tasks):
                 if not each.over or not up_to_date(target, each.task):
                     continue
                 completed = dependency.condition == "service_completed_successfully"
@@ -136,7 +144,7 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def _waited_for(services: Iterable[Service], condition: str) -> set[str]:
+def _depended_on(services: Iterable[Service], condition: str) -> set[str]:
     """Return the names of the services that others depend on with this condition."""
     return {
         each.service
@@ -155,7 +163,7 @@ def unhealthy(
     healthy if another service depends on its health, or if its service is in `ids`. Tasks whose id is in
     `before` are ignored.
     """
-    needed = _waited_for(services, "service_healthy")
+    needed = _depended_on(services, "service_healthy")
     found: list[str] = []
     for service in services:
         mine = [
@@ -180,7 +188,7 @@ def unhealthy_task_ids(tasks: Iterable[Task]) -> set[str]:
 
 
 def obstacles(
-    found: Standing,
+    found: StartupStatus,
     services: Sequence[Service],
     tasks: Sequence[Task],
     before: Collection[str],
@@ -228,7 +236,7 @@ def _progress_steps(each: Container, before: Mapping[str, str] | None, healthy: 
     return steps if healthy else ()
 
 
-async def until_started(
+async def wait_until_started(
     scope: Scope,
     ids: Sequence[str],
     *,
@@ -248,12 +256,12 @@ async def until_started(
             while True:
                 await scope.refresh()
                 mine = [each for each in scope.services if each.id in ids]
-                found = standing(
+                found = startup_status(
                     mine,
                     scope.tasks,
                     healthy=healthy,
                     now=scope.app.now(),
-                    completing=_waited_for(scope.services, "service_completed_successfully"),
+                    completing=_depended_on(scope.services, "service_completed_successfully"),
                 )
                 for each in found.done:
                     if each.name not in reported:
@@ -285,7 +293,7 @@ async def until_started(
         raise NotStarted(f"application not healthy after {timeout:g}s:\n{left}") from None
 
 
-async def until_ended(
+async def wait_until_stopped(
     scope: Scope,
     ids: Collection[str],
     *,
@@ -301,7 +309,7 @@ async def until_ended(
     names: dict[str, str] = {}
     everyone = await on_live_nodes(scope.client, scope.tasks)
     while True:
-        living = [each for each in _living(services, everyone) if tasks is None or each.task.id in tasks]
+        living = [each for each in _live_tasks(services, everyone) if tasks is None or each.task.id in tasks]
         left = {each.task.id for each in living}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
             report_step("Container", names.pop(task_id), verb)
@@ -318,7 +326,7 @@ async def until_ended(
     await scope.refresh()
 
 
-def _living(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
+def _live_tasks(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
     """Return every task that has or may soon have a process, including a replica's older tasks."""
     by_id = {service.id: service for service in services}
     mine = (task for task in tasks if task.service_id in by_id)

@@ -24,13 +24,13 @@ import click
 
 from cli.commands.execute import output
 from cli.compose import local as local
-from cli.compose.copy import NotCopied, owned_by_root, unpack
+from cli.compose.copy import CopyFailed, owned_by_root, unpack
 from cli.compose.files import settings
 from cli.compose.polled_tree import PolledTree
-from cli.compose.services import UpOptions, bring, restarted
+from cli.compose.services import UpOptions, bring_up, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
-from cli.compose.state import containers, short_name, stage, wants
-from cli.compose.wait import until_started
+from cli.compose.state import containers, desired_count, short_name, stage
+from cli.compose.wait import wait_until_started
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.dockerignore import excluded, ignored_by
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 QUIET_PERIOD = 0.3
 """Seconds without a change before pending changes are processed."""
-LONGEST = 3.0
+MAX_DELAY = 3.0
 """Seconds after which pending changes are processed even if more keep arriving."""
 _DELETE, _MOVED_FROM, _ATTRIB = 0x200, 0x40, 0x4
 _ACTIONS = ("sync", "rebuild", "restart", "sync+restart", "sync+exec")
@@ -80,7 +80,7 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Work:
+class PendingActions:
     """The actions that one service needs after some changes."""
 
     service: str
@@ -152,21 +152,21 @@ def matched(rule: Rule, path: str) -> str | None:
     return relative
 
 
-def plan(rules: Sequence[Rule], paths: Iterable[str]) -> list[Work]:
-    """Return one Work per service affected by the changed paths, sorted by service name. If several rules of a service
-    match a path, the first wins."""
+def plan(rules: Sequence[Rule], paths: Iterable[str]) -> list[PendingActions]:
+    """Return one PendingActions per service affected by the changed paths, sorted by service name. If several rules of
+    a service match a path, the first wins."""
     works: dict[str, dict[str, Rule]] = {}
     for path in sorted(set(paths)):
         for rule in rules:
             if matched(rule, path) is None:
                 continue
             works.setdefault(rule.service, {}).setdefault(path, rule)
-    return [_work(service, works[service]) for service in sorted(works)]
+    return [_pending_actions(service, works[service]) for service in sorted(works)]
 
 
-def _work(service: str, changed: Mapping[str, Rule]) -> Work:
+def _pending_actions(service: str, changed: Mapping[str, Rule]) -> PendingActions:
     if any(rule.action == "rebuild" for rule in changed.values()):
-        return Work(service=service, rebuild=True)
+        return PendingActions(service=service, rebuild=True)
     copies: list[tuple[str, str]] = []
     for path, rule in changed.items():
         if rule.action.startswith("sync"):
@@ -174,7 +174,7 @@ def _work(service: str, changed: Mapping[str, Rule]) -> Work:
             target = rule.target if relative == "." else posixpath.join(rule.target, *Path(relative).parts)
             copies.append((path, target))
     commands = dict.fromkeys(rule.command for rule in changed.values() if rule.action == "sync+exec")
-    return Work(
+    return PendingActions(
         service=service,
         restart=any(rule.action.endswith("restart") for rule in changed.values()),
         copies=tuple(copies),
@@ -200,17 +200,17 @@ class Tree:
             if Path(root).is_dir():
                 self.add(root)
             else:
-                self._one(str(Path(root).parent))
+                self._watch_directory(str(Path(root).parent))
 
     def add(self, directory: str, *, new: bool = False) -> None:
         """Watch a directory recursively. If it is `new`, the files already in it count as changed."""
         for place, folders, files in os.walk(directory):
             folders[:] = [name for name in folders if name != ".git"]
-            self._one(place)
+            self._watch_directory(place)
             if new:
                 self.changed.update(str(Path(place) / name) for name in files)
 
-    def _one(self, place: str) -> None:
+    def _watch_directory(self, place: str) -> None:
         if place in self._watched or not Path(place).is_dir():
             return
         self._watched.add(place)
@@ -233,7 +233,7 @@ class Tree:
         """Wait for the next burst of changes and return the changed paths."""
         await self.event.wait()
         loop = asyncio.get_running_loop()
-        end = loop.time() + LONGEST
+        end = loop.time() + MAX_DELAY
         while loop.time() < end:
             self.event.clear()
             try:
@@ -280,7 +280,7 @@ class Watcher:
         """Perform the first sync for rules with `initial_sync`, once their containers are running."""
         names = sorted({rule.service for rule in self._rules if rule.initial})
         await self._scope.refresh()
-        while any(self._starting(name) for name in names):
+        while any(self._is_starting(name) for name in names):
             await self._scope.wait_for_change()
             await self._scope.refresh()
         paths = [
@@ -293,7 +293,7 @@ class Watcher:
         for work in plan([rule for rule in self._rules if rule.initial], paths):
             await self._copy(work)
 
-    async def _act(self, work: Work) -> None:
+    async def _act(self, work: PendingActions) -> None:
         if settings().dry_run:
             click.echo(f"DRY-RUN MODE - {work}", err=True)
             return
@@ -322,15 +322,15 @@ class Watcher:
         found = containers(self._services(name), self._scope.tasks)
         return [each.task for each in found if each.runs]
 
-    def _starting(self, name: str) -> bool:
+    def _is_starting(self, name: str) -> bool:
         """Return whether a container of the service is still starting."""
         services = self._services(name)
         found = containers(services, self._scope.tasks)
         return any(stage(each.task) == "waiting" for each in found) or (
-            not found and any(map(wants, services))
+            not found and any(map(desired_count, services))
         )
 
-    async def _copy(self, work: Work) -> None:
+    async def _copy(self, work: PendingActions) -> None:
         if not work.copies:
             return
         click.echo(
@@ -343,14 +343,14 @@ class Watcher:
             if gone:
                 code, _, errors = await output(self._scope.client, task.id, ("rm", "-rf", "--", *gone))
                 if code:
-                    raise NotCopied(f"rm failed in the container: {errors.decode(errors='replace').strip()}")
+                    raise CopyFailed(f"rm failed in the container: {errors.decode(errors='replace').strip()}")
 
     async def _rebuild(self, name: str) -> None:
         click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)
         running = next((each.spec.mode.replicas for each in self._services(name)), 1)
         how = UpOptions(build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",))
-        ids = await bring(self._scope, local.only(self._specs, [name]), how)
-        await until_started(self._scope, ids)
+        ids = await bring_up(self._scope, local.select_services(self._specs, [name]), how)
+        await wait_until_started(self._scope, ids)
         click.echo(f'service "{name}" successfully built and recreated', err=True)
 
 
@@ -397,14 +397,14 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
     found = rules(project, names)
     specs = specs_of(project)
     if not no_up:
-        wanted = local.only(specs, local.closure(project, names)) if names else specs
-        ids = await bring(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))
-        await until_started(scope, ids)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGINT, _end)
+        wanted = local.select_services(specs, local.closure(project, names)) if names else specs
+        ids = await bring_up(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))
+        await wait_until_started(scope, ids)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGINT, _exit_now)
     await Watcher(scope, specs, found, quiet).run()
 
 
-def _end() -> None:
+def _exit_now() -> None:
     """Exit immediately on Ctrl-C, even during a cluster operation. There is nothing to undo."""
     with contextlib.suppress(OSError):
         sys.stderr.write("\n")

@@ -54,7 +54,7 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
 
 
 def format_report(report: Report) -> Iterable[str]:
-    """Yield the lines of a report. With several headings, the last line has the total. Pure."""
+    """Yield the lines of a report. With several headings, the last line has the total. Does no I/O."""
     for name, findings in report.items():
         yield f"{name}: {_problems(len(findings))}"
         yield from map(format_finding, findings)
@@ -88,7 +88,7 @@ def _check_this_machine(app: App) -> Report:
         trouble = nodeconfig.registration_problem(config).text
         more = (Finding(check="managers", text=trouble, severe=True),) if trouble else ()
     now = app.now()
-    ways = health.ways_to(config.managers if config else ())
+    ways = health.connection_tests(config.managers if config else ())
     return {socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=ways))))}
 
 
@@ -104,7 +104,11 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     cluster = (await client.info()).cluster
     port = cluster.spec.data_path_port if cluster is not None else 4789
     paths = tunnels.path_findings(await tunnels.probe_paths(client, nodes), port)
-    return {**found, "between the nodes": (*of_cluster(nodes), *paths), **await _check_domains(app, client)}
+    return {
+        **found,
+        "between the nodes": (*cluster_findings(nodes), *paths),
+        **await _check_domains(app, client),
+    }
 
 
 async def _check_domains(app: App, client: Client) -> Report:
@@ -130,7 +134,9 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
         text = f"the node is {node.status.state.name.lower()}"
         return (Finding(check="node", text=text, remedy=remedy, severe=True),)
     try:
-        answer = await ask(client, Examine(now=app.now(), ways=tuple(ways(node, nodes))), node=node.id)
+        answer = await ask(
+            client, Examine(now=app.now(), ways=tuple(required_ports(node, nodes))), node=node.id
+        )
     except PyswarmError as error:
         return (Finding(check="node", text=str(error)),)
     return _read(answer)
@@ -140,8 +146,8 @@ def _read(answer: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:
     return tuple(Finding(**each) for each in answer)
 
 
-def ways(node: Node, nodes: Iterable[Node]) -> list[Way]:
-    """Return the ports that a node must reach: the API and the join port of every other manager. Pure."""
+def required_ports(node: Node, nodes: Iterable[Node]) -> list[Way]:
+    """Return the ports that a node must reach: the API and the join port of every other manager. Does no I/O."""
     found: list[Way] = []
     for other in nodes:
         manager = other.manager_status
@@ -154,8 +160,8 @@ def ways(node: Node, nodes: Iterable[Node]) -> list[Way]:
     return found
 
 
-def of_cluster(nodes: Sequence[Node]) -> Iterable[Finding]:
-    """Yield the problems of the cluster as a whole: the managers' quorum, and mixed versions. Pure."""
+def cluster_findings(nodes: Sequence[Node]) -> Iterable[Finding]:
+    """Yield the problems of the cluster as a whole: the managers' quorum, and mixed versions. Does no I/O."""
     managers = [node for node in nodes if node.manager_status is not None]
     states = [(n.description.hostname, n.manager_status.reachability) for n in managers if n.manager_status]
     lost = [name for name, state in states if state != "reachable"]

@@ -38,21 +38,21 @@ def _debian(version: str, scratch: Path) -> Sequence[Path]:
     if _run(*download, cwd=scratch):  # apt's lists may be older than the version
         _run("apt-get", "update", "-q", cwd=scratch)
         if error := _run(*download, cwd=scratch):
-            raise _missing("apt", version, error)
+            raise _download_error("apt", version, error)
     return [*scratch.glob("*.deb")]
 
 
 def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[Path]:
     error = ""
-    for arguments in wanted(version, origin):
+    for arguments in pip_candidates(version, origin):
         if not (error := _run(*_PIP, "wheel", "--no-deps", "-w", ".", *arguments, cwd=scratch)):
             return [*scratch.glob("*.whl")]
-    raise _missing("pip", version, error)
+    raise _download_error("pip", version, error)
 
 
-def wanted(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
+def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
     """Return the pip arguments to try, in order. An index may have an unrelated package of this name, so it is used
-    only if the current version came from it. Pure."""
+    only if the current version came from it. Does no I/O."""
     url = str(origin.get("url", ""))
     if not url:
         return [[f"pyswarm=={version}"]]
@@ -88,7 +88,7 @@ def _run(*command: str, cwd: Path) -> str:
     return [f"{command[0]} failed", *lines, *errors][-1]
 
 
-def _missing(program: str, version: str, error: str) -> NotFound:
+def _download_error(program: str, version: str, error: str) -> NotFound:
     return NotFound(
         f"{program} cannot download pyswarm {version} ({error}): pass a package file, for example from `make deb`"
     )

@@ -466,7 +466,7 @@ def check_ports(config: NodeConfig) -> None:
     taken = [
         port
         for port in (ports.join, ports.api, ports.etcd_client, ports.etcd_peer)
-        if any(_taken(address, port, "--listen-addr") for address in listening)
+        if any(_port_in_use(address, port, "--listen-addr") for address in listening)
     ]
     if taken:
         which = f"port {taken[0]} is" if len(taken) == 1 else f"ports {', '.join(map(str, taken))} are"
@@ -475,11 +475,11 @@ def check_ports(config: NodeConfig) -> None:
             "other ports (--listen-addr for joining, --api-port, --etcd-client-port, --etcd-peer-port)"
         )
     for address, flag in ((config.metrics_addr, "--metrics-addr"), (config.docker_addr, "--docker-addr")):
-        if address and _taken(*split_port(address), flag):
+        if address and _port_in_use(*split_port(address), flag):
             raise Conflict(f"{address} is in use by another program: choose another {flag}")
 
 
-def _taken(address: str, port: int, flag: str) -> bool:
+def _port_in_use(address: str, port: int, flag: str) -> bool:
     """Return whether another program listens there. Raises Invalid, naming `flag`, if the address is not this
     machine's."""
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:

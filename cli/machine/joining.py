@@ -66,7 +66,7 @@ def join(options: JoinOptions) -> NodeConfig:
     own, own_port = initializing.split_port(options.advertise_addr)
     advertise = initializing.address_of(own) if own else initializing.address_towards(host, port)
     listening = initializing.listening(own_port, options.listen_addr, options.ports)
-    admission = asyncio.run(_admitted(host, port, token, options, advertise))
+    admission = asyncio.run(_request_admission(host, port, token, options, advertise))
     config = replace(
         initializing.node_config(options, advertise, *listening),
         node_id=admission.answer.node_id,
@@ -111,12 +111,12 @@ def _wait_registered(config: NodeConfig) -> None:
         )
 
 
-async def _admitted(
+async def _request_admission(
     host: str, port: int, token: pki.JoinToken, options: JoinOptions, advertise: str
 ) -> Admission:
     leaf = await asyncio.to_thread(_certificate_of, host, port)
     target = f"dns:///{host}:{port}"
-    ca = cast("RootCAResponse", await _ask(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
+    ca = cast("RootCAResponse", await _call(target, leaf.encode(), "CA.GetRootCA", Empty())).cert
     pki.check_trust(token, ca)
     key = pki.new_key()
     request = IssueRequest(
@@ -127,7 +127,7 @@ async def _admitted(
         etcd_version=await _etcd_version(),
     )
     try:
-        answer = await _let_in(target, ca.encode(), request)
+        answer = await _request_certificate(target, ca.encode(), request)
     except Untrusted:
         raise PermissionDenied(
             f"the server at {host}:{port} has no certificate from the cluster's CA: the address is wrong, or the "
@@ -144,13 +144,13 @@ async def _etcd_version() -> str:
         return ""
 
 
-async def _let_in(target: str, ca: bytes, request: IssueRequest) -> IssueResponse:
+async def _request_certificate(target: str, ca: bytes, request: IssueRequest) -> IssueResponse:
     """Request the node's certificate, retrying while the managers have no leader or lose it. Retrying is safe: the
     request names the node, which is admitted only once."""
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:
-            return cast("IssueResponse", await _ask(target, ca, "CA.Issue", request, wait=False))
+            return cast("IssueResponse", await _call(target, ca, "CA.Issue", request, wait=False))
         except Untrusted:
             raise
         except Unavailable:
@@ -169,7 +169,7 @@ def _certificate_of(host: str, port: int) -> str:
         ) from None
 
 
-async def _ask(
+async def _call(
     target: str, ca: bytes, method: str, request: object, *, wait: bool = True
 ) -> RootCAResponse | IssueResponse:
     """Make one call. With `wait`, wait for the connection instead of failing immediately."""

@@ -36,7 +36,7 @@ DEFAULT_SUBNET = "198.18.97.0/24"
 """In the range that RFC 2544 reserves for test networks, so that it conflicts with nothing."""
 DIE_TIMEOUT = 20.0
 """Seconds that killed processes have to exit."""
-MOST_MACHINES = 100
+MAX_MACHINES = 100
 _NAME = re.compile(r"[a-z][a-z0-9]{0,6}\Z")
 """A lab's name. It is short because links are named after it, and link names have at most 15 characters."""
 _CGROUPS = Path("/sys/fs/cgroup")
@@ -208,7 +208,7 @@ class Machine:
                 group.rmdir()
         for link in _links(self):
             if link not in ("lo", "eth0"):
-                _try(*self.argv(["ip", "link", "delete", link]))
+                _run_ignoring_failure(*self.argv(["ip", "link", "delete", link]))
         _call(*self.argv(["nft", "flush", "ruleset"]))
 
     def start(self) -> None:
@@ -297,7 +297,7 @@ class Lab:
     def load(cls, name: str, directory: Path | None = None) -> Lab:
         """Return the lab with this name. Raises NotFound."""
         _check_name(name)
-        directory = _place(name, directory)
+        directory = _lab_directory(name, directory)
         try:
             raw = json.loads((directory / "lab.json").read_text())
         except FileNotFoundError:
@@ -323,7 +323,7 @@ class Lab:
         _check_name(name)
         _check_machine()
         _check_sizes(managers, workers, subnet)
-        directory = _place(name, directory)
+        directory = _lab_directory(name, directory)
         private_dirs = _checked_private_dirs(private_dirs, directory)
         if (directory / "lab.json").exists():
             raise Conflict(f"lab {name} is already up: run `pyswarm lab down` first")
@@ -463,12 +463,12 @@ class Lab:
             list(pool.map(Machine.end_processes, self.machines))
         unmount_below(self.directory)
         for machine in self.machines:
-            _try("ip", "link", "delete", machine.link)
+            _run_ignoring_failure("ip", "link", "delete", machine.link)
             for group in machine.cgroups():
                 _remove_cgroup(group)
-        _try("ip", "link", "delete", self.bridge)
+        _run_ignoring_failure("ip", "link", "delete", self.bridge)
         if self.internet:
-            _try("nft", "delete", "table", "ip", self.table)
+            _run_ignoring_failure("nft", "delete", "table", "ip", self.table)
             if set(_bridges()) <= set(self.bridges):
                 _FORWARDING.write_text(f"{self.forwarding}\n")
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -505,7 +505,7 @@ class Lab:
     def heal(self) -> None:
         """Remove all partitions. Killed machines stay down until `Machine.start` boots them."""
         for machine in self.machines:
-            _try(*machine.argv(["nft", "delete", "table", "inet", self.table]))
+            _run_ignoring_failure(*machine.argv(["nft", "delete", "table", "inet", self.table]))
 
     def cuts(self, machine: Machine) -> list[str]:
         """Return the names of the machines that this one cannot send to."""
@@ -516,7 +516,7 @@ class Lab:
 # ---------------------------------------------------------------------------------------------- checks
 
 
-def _place(name: str, directory: Path | None) -> Path:
+def _lab_directory(name: str, directory: Path | None) -> Path:
     """Return the lab's directory as an absolute path, because its daemons have another working directory."""
     return (directory or DIRECTORY / name).absolute()
 
@@ -549,8 +549,8 @@ def _checked_private_dirs(paths: Sequence[str], lab: Path) -> tuple[str, ...]:
 def _check_sizes(managers: int, workers: int, subnet: str) -> None:
     if managers < 1:
         raise Invalid("a cluster needs at least one manager")
-    if managers + workers > MOST_MACHINES:
-        raise Invalid(f"{managers + workers} machines are too many: a lab has up to {MOST_MACHINES}")
+    if managers + workers > MAX_MACHINES:
+        raise Invalid(f"{managers + workers} machines are too many: a lab has up to {MAX_MACHINES}")
     try:
         network = ipaddress.IPv4Network(subnet)
     except ValueError as error:
@@ -570,7 +570,7 @@ def _call(*command: str) -> str:
     return result.stdout
 
 
-def _try(*command: str) -> None:
+def _run_ignoring_failure(*command: str) -> None:
     """Run a program and ignore its failure."""
     subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
 

@@ -58,13 +58,13 @@ def leave(
     except Fatal:
         if not force:
             raise
-        config = _recovered(state, run)
+        config = _recover_settings(state, run)
     if config.role == "manager" and not force:
-        raise Conflict(asyncio.run(_why_not(config)))
+        raise Conflict(asyncio.run(_manager_leave_error(config)))
     announce(losses)
     warnings: list[str] = []
     if config.role == "manager" and not nodeconfig.registration_problem(config).lasting:
-        config = _resigned(config, warnings)
+        config = _resign(config, warnings)
     stop(config)
     take_down(config, purge=purge)
     if asyncio.run(_notify_managers(config)):
@@ -89,7 +89,7 @@ def _volume_warnings(state: Path) -> list[str]:
     return warnings
 
 
-def _recovered(state: Path, run: Path) -> NodeConfig:
+def _recover_settings(state: Path, run: Path) -> NodeConfig:
     """Rebuild and save a node's damaged settings file, from the run directory or else from defaults."""
     config = nodeconfig.recovered(run) or NodeConfig(
         node_id="unknown",
@@ -106,7 +106,7 @@ def _recovered(state: Path, run: Path) -> NodeConfig:
 # ------------------------------------------------------------------------------------------ a manager
 
 
-async def _why_not(config: NodeConfig) -> str:
+async def _manager_leave_error(config: NodeConfig) -> str:
     """Return the error for a manager that leaves without --force, modelled on Swarm's."""
     from pyswarm.client import Client
     from pyswarm.objects import Node
@@ -134,7 +134,7 @@ async def _why_not(config: NodeConfig) -> str:
     return text + "Demote it first (`pyswarm node demote self`), or use `--force` to demote it and leave"
 
 
-def _resigned(config: NodeConfig, warnings: list[str]) -> NodeConfig:
+def _resign(config: NodeConfig, warnings: list[str]) -> NodeConfig:
     """Demote this manager and wait until it is a worker, if there are other managers. Errors go to `warnings`."""
     if all(address == config.api_address for address in config.managers):
         return config

@@ -53,7 +53,7 @@ async def prepare(client: Client, node: Node, files: Iterable[Path], patience: f
         architecture = node.description.platform.architecture
         image = await asyncio.to_thread(_image_archive, Path(scratch), files, architecture)
         with image.open("rb") as archive:
-            await ask(client, LoadImages(), node=node.id, data=context_archive.pieces(archive))
+            await ask(client, LoadImages(), node=node.id, data=context_archive.read_chunks(archive))
     await _run(client, node, "check", patience)
 
 

@@ -54,6 +54,6 @@ def chosen(what: Sequence[str], scratch: Path) -> Packages:
 
 
 def version_of(name: str) -> str:
-    """Return the pyswarm version in a package's file name; "" for other packages. Pure."""
+    """Return the pyswarm version in a package's file name; "" for other packages. Does no I/O."""
     found = _DEB.fullmatch(name) or _WHEEL.fullmatch(name)
     return found["version"] if found else ""

@@ -15,7 +15,7 @@ _PACKAGE = "apt install ./pyswarm_{version}*.deb"
 _PIP = "python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install {what} && /opt/pyswarm/bin/pyswarm setup"
 
 
-def way() -> str:
+def install_command() -> str:
     """Return the command to run on the other machine, preceded by what to copy there, if anything."""
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).parents[2]
@@ -25,8 +25,8 @@ def way() -> str:
 
 
 def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
-    """Return the suggestion of `way` for an installation. `origin` is pip's record of where pyswarm came from (PyPA's
-    direct_url.json); {} for an index. Pure."""
+    """Return the install command that matches an installation. `origin` is pip's record of where pyswarm came from
+    (PyPA's direct_url.json); {} for an index."""
     url = str(origin.get("url", ""))
     if prefix == PACKAGED:
         return _PACKAGE.format(version=version)

@@ -16,7 +16,7 @@ class StatusLine:
         self._out = out
         self._clock = clock
         self._terminal = out.isatty()
-        self._began = clock.monotonic()
+        self._started_at = clock.monotonic()
         self._step = ""
 
     def show(self, step: str) -> None:
@@ -39,7 +39,7 @@ class StatusLine:
                 self._draw()
 
     def _draw(self) -> None:
-        minutes, seconds = divmod(int(self._clock.monotonic() - self._began), 60)
+        minutes, seconds = divmod(int(self._clock.monotonic() - self._started_at), 60)
         line = f"[{minutes}:{seconds:02}] {self._step}"
         width = shutil.get_terminal_size().columns - 1
         self._out.write(f"\r\x1b[K{line[:width]}" if self._terminal else f"{line}\n")

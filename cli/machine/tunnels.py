@@ -16,15 +16,15 @@ if TYPE_CHECKING:
 
 SECONDS = 4.0
 """How long the nodes probe each other."""
-FAR = 0.1
+HIGH_LATENCY = 0.1
 """The round-trip time in seconds above which a path is reported."""
 _VXLAN_OVERHEAD = 50
 
-Answers = Mapping[tuple[str, str], Passed]
+ProbeResults = Mapping[tuple[str, str], Passed]
 """(probing node, probed node) -> the result of `node.probe`."""
 
 
-async def probe_paths(client: Client, nodes: Sequence[Node]) -> Answers:
+async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
     """Probe all paths. Nodes that are not ready, or too old for the probe, are left out."""
     ready = {number: node for number, node in enumerate(nodes, 1) if node.status.state == NodeState.READY}
     ready = {number: node for number, node in ready.items() if node.data_path_addr}
@@ -50,26 +50,26 @@ async def probe_paths(client: Client, nodes: Sequence[Node]) -> Answers:
     }
 
 
-def path_findings(answers: Answers, port: int) -> Iterator[Finding]:
-    """Yield one finding per faulty path, and a single one for a node that no other node reaches. Pure."""
+def path_findings(answers: ProbeResults, port: int) -> Iterator[Finding]:
+    """Yield one finding per faulty path, and a single one for a node that no other node reaches. Does no I/O."""
     names = sorted({name for pair in answers for name in pair})
     closed = {frozenset(pair) for pair, answer in answers.items() if answer["delay"] < 0}
     isolated = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]
     if len(names) > 2 and len(isolated) < len(names):
         for name in isolated:
             closed = {pair for pair in closed if name not in pair}
-            yield _closed(f"between {name} and the other nodes", port)
+            yield _blocked_finding(f"between {name} and the other nodes", port)
     for one, other in sorted(map(sorted, closed)):
-        yield _closed(f"between {one} and {other}", port)
+        yield _blocked_finding(f"between {one} and {other}", port)
     for (one, other), answer in sorted(answers.items()):
         if one < other and answer["delay"] >= 0:
             # A node with a smaller MTU sends no packets that are too large, so only the other one notices.
-            yield from _narrow(one, other, (answer, answers.get((other, one), answer)))
-            if answer["delay"] > FAR:
-                yield _far(one, other, answer["delay"])
+            yield from _mtu_findings(one, other, (answer, answers.get((other, one), answer)))
+            if answer["delay"] > HIGH_LATENCY:
+                yield _latency_finding(one, other, answer["delay"])
 
 
-def _closed(where: str, port: int) -> Finding:
+def _blocked_finding(where: str, port: int) -> Finding:
     return Finding(
         check="overlay",
         text=f"VXLAN packets are blocked {where}: their containers cannot reach each other",
@@ -77,7 +77,7 @@ def _closed(where: str, port: int) -> Finding:
     )
 
 
-def _narrow(one: str, other: str, directions: Sequence[Passed]) -> Iterator[Finding]:
+def _mtu_findings(one: str, other: str, directions: Sequence[Passed]) -> Iterator[Finding]:
     lossy = [answer for answer in directions if answer["delay"] >= 0 and not answer["large"]]
     if not lossy:
         return
@@ -92,7 +92,7 @@ def _narrow(one: str, other: str, directions: Sequence[Passed]) -> Iterator[Find
     )
 
 
-def _far(one: str, other: str, delay: float) -> Finding:
+def _latency_finding(one: str, other: str, delay: float) -> Finding:
     return Finding(
         check="overlay",
         text=f"the round-trip time between {one} and {other} is {delay * 1000:.0f} ms",

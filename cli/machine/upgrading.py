@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 
 SETTLE_TIMEOUT = 120.0
 """Seconds that a node has to finish its upgrade or its rollback once the outcome is decided."""
-SENT_AT_ONCE = 4
+MAX_PARALLEL_UPLOADS = 4
 """Nodes that get their packages at the same time. All data passes through one manager."""
 POLL_PERIOD = 0.2
 
 
-class NotUpgraded(PyswarmError):
+class UpgradeFailed(PyswarmError):
     """The upgrade has stopped. The message names the node and the version that it runs now."""
 
 
@@ -69,8 +69,8 @@ def name_of(node: Node) -> str:
     return node.description.hostname or node.id
 
 
-def in_order(nodes: Iterable[Node]) -> Sequence[Node]:
-    """Sort nodes for an upgrade: the follower managers, then the workers, then the leader. Pure."""
+def upgrade_order(nodes: Iterable[Node]) -> Sequence[Node]:
+    """Sort nodes for an upgrade: the follower managers, then the workers, then the leader. Does no I/O."""
 
     def rank(node: Node) -> tuple[int, str]:
         status = node.manager_status
@@ -80,7 +80,7 @@ def in_order(nodes: Iterable[Node]) -> Sequence[Node]:
 
 
 def health_problem(node: Node, nodes: Sequence[Node]) -> str:
-    """Return why the upgrade must not continue past this node, or "". Pure."""
+    """Return why the upgrade must not continue past this node, or "". Does no I/O."""
     if node.status.state != NodeState.READY:
         return f"the node is {node.status.state.name.lower()}"
     lost = [
@@ -92,7 +92,7 @@ def health_problem(node: Node, nodes: Sequence[Node]) -> str:
 
 
 def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
-    """Return a warning if any of the nodes runs a newer release than `version`, or "". Pure."""
+    """Return a warning if any of the nodes runs a newer release than `version`, or "". Does no I/O."""
     newer = [node for node in nodes if _release(node.description.engine_version) > _release(version)]
     if not newer:
         return ""
@@ -130,7 +130,7 @@ class Upgrade:
         self._timeout = timeout
         self._scratch = scratch
         self._show = show
-        self._turns = asyncio.Semaphore(SENT_AT_ONCE)
+        self._upload_slots = asyncio.Semaphore(MAX_PARALLEL_UPLOADS)
         self._legacy_nodes: list[Node] = []
 
     # ------------------------------------------------------------------------------ before any change
@@ -142,7 +142,7 @@ class Upgrade:
         chosen = [await self._client.get(Node, name) for name in only] or nodes
         outdated = [
             node
-            for node in in_order(chosen)
+            for node in upgrade_order(chosen)
             if again or node.description.engine_version != self._packages.version
         ]
         for node in nodes:
@@ -150,7 +150,7 @@ class Upgrade:
                 raise Conflict(
                     f"cannot upgrade {name_of(node)}: {problem}. Run `pyswarm doctor --all`, then try again"
                 )
-        async with run_concurrently(*map(self._step_or_refusal, outdated)) as preparing:
+        async with run_concurrently(*map(self._step_or_error, outdated)) as preparing:
             results = [await each for each in preparing]
         if refused := [each for each in results if isinstance(each, str)]:
             reasons = "\n  ".join(each.replace("\n", "\n    ") for each in refused)
@@ -164,9 +164,9 @@ class Upgrade:
         for node in self._legacy_nodes:
             await legacy_upgrade.clean(self._client, node)
 
-    async def _step_or_refusal(self, node: Node) -> Step | str:
+    async def _step_or_error(self, node: Node) -> Step | str:
         try:
-            async with self._turns:
+            async with self._upload_slots:
                 self._show(f"{name_of(node)}: sending and checking the packages")
                 return await self._step(node)
         except (PyswarmError, packing.Unpackable) as error:
@@ -179,7 +179,7 @@ class Upgrade:
         if here is None:
             self._legacy_nodes.append(node)
         else:
-            files = [Path(file) for file in packing.fitting([str(file) for file in files], here)]
+            files = [Path(file) for file in packing.matching_packages([str(file) for file in files], here)]
         debs = [file for file in files if file.suffix != ".whl"]
         architecture = node.description.platform.architecture
         choice = wheels.WheelChoice(
@@ -212,17 +212,18 @@ class Upgrade:
         for file in step.files:
             if file not in sent:
                 take = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
-                await ask(self._client, take, node=step.node.id, data=_pieces(file))
+                await ask(self._client, take, node=step.node.id, data=_read_chunks(file))
                 sent.add(file)
         names = tuple(file.name for file in step.files)
         await ask(self._client, Install(packages=names, dry=True), node=step.node.id)
 
     # ------------------------------------------------------------------------------ one node
 
-    async def take(self, step: Step) -> str:
-        """Upgrade one node, wait until it is healthy, and return a line that says so. Raises NotUpgraded otherwise."""
+    async def upgrade_node(self, step: Step) -> str:
+        """Upgrade one node, wait until it is healthy, and return a line that says so. Raises UpgradeFailed
+        otherwise."""
         began = self._clock.monotonic()
-        running = await self._running(step.node)
+        running = await self._running_tasks(step.node)
         self._show(f"{step.name}: {Stage.INSTALLING.text}")
         if step.legacy:
             await legacy_upgrade.begin(self._client, step.node, self._timeout)
@@ -230,12 +231,14 @@ class Upgrade:
             names = tuple(file.name for file in step.files)
             await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
         if problem := await self._wait_healthy(step, running):
-            raise NotUpgraded(await self._roll_back(step, problem) + await self._restarted(step, running))
+            raise UpgradeFailed(
+                await self._roll_back(step, problem) + await self._restart_summary(step, running)
+            )
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
         await self._wait_settled(step, SETTLE_TIMEOUT)
         took = self._clock.monotonic() - began
         done = f"{step.name}: upgraded to {self._packages.version} in {took:.0f} s"
-        return done + await self._restarted(step, running)
+        return done + await self._restart_summary(step, running)
 
     async def _wait_healthy(self, step: Step, running: Mapping[str, str]) -> str:
         """Return "" once the node is healthy, or its problem when it has rolled back or a stage takes too long."""
@@ -318,7 +321,7 @@ class Upgrade:
             return "none", ""
         return program["upgrade"]["phase"], program["upgrade"]["text"]
 
-    async def _running(self, node: Node) -> Mapping[str, str]:
+    async def _running_tasks(self, node: Node) -> Mapping[str, str]:
         """Return the node's tasks that are running and meant to: task id -> name of its service or container."""
         return {
             task.id: task.service_name or task.name
@@ -326,10 +329,10 @@ class Upgrade:
             if task.status.state == TaskState.RUNNING and task.desired_state == TaskState.RUNNING
         }
 
-    async def _restarted(self, step: Step, before: Mapping[str, str]) -> str:
+    async def _restart_summary(self, step: Step, before: Mapping[str, str]) -> str:
         """Return a line that names the services that lost a task on the node during its upgrade, or ""."""
         try:
-            now = await self._running(step.node)
+            now = await self._running_tasks(step.node)
         except PyswarmError:
             return ""
         names = sorted({name for task_id, name in before.items() if task_id not in now})
@@ -345,7 +348,7 @@ def _digest(file: Path) -> str:
         return hashlib.file_digest(data, "sha256").hexdigest()
 
 
-async def _pieces(file: Path) -> AsyncIterator[bytes]:
+async def _read_chunks(file: Path) -> AsyncIterator[bytes]:
     with file.open("rb") as data:
         while piece := await asyncio.to_thread(data.read, CHUNK):
             yield piece

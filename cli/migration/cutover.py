@@ -19,7 +19,7 @@ from cli.migration.inventory import Inventory
 from cli.migration.journal import Journal, Phase, Record, Spare
 from cli.migration.plan import SLOT, Group, Stack, VolumeCopy, copies, names
 from cli.migration.preparation import Preparation
-from cli.removal import until_gone
+from cli.removal import wait_until_gone
 from compose.deployment import check, request_of
 from pyswarm.api import DeployRequest
 from pyswarm.api import node_commands as ask
@@ -74,7 +74,7 @@ class Cutover:
         self._journal = journal
         self._record = record
         self._clock = clock
-        self._say = say
+        self._report = say
         self._docker = DockerSide(client, record)
         self._names = names(record.group)
         self._volumes = copies(record.group)
@@ -89,15 +89,15 @@ class Cutover:
     ) -> None:
         """Migrate a group that Docker runs. If that fails, Docker runs it again before the error is raised."""
         try:
-            self._record = await Preparation(self._client, self._record, self._say).run(inventory)
+            self._record = await Preparation(self._client, self._record, self._report).run(inventory)
             requests = [self._request(each) for each in self._record.group]
             for request in requests:
                 await check(self._client, request, ())
             for volume in self._volumes:
-                self._say(f"Copying volume {volume.name} on {volume.node}")
+                self._report(f"Copying volume {volume.name} on {volume.node}")
                 await self._copy_in(volume, "1")
             await for_all(self._volumes, lambda each: self._copy_in(each, "2", since="1"))
-            if _essence(self._record.group) not in map(_essence, await plan_again()):
+            if _plan_invariants(self._record.group) not in map(_plan_invariants, await plan_again()):
                 raise Conflict(
                     "its services or containers changed in Docker during the copy: run the command again"
                 )
@@ -108,13 +108,13 @@ class Cutover:
         self._enter(Phase.STOPPING)
         began = self._clock.monotonic()
         try:
-            self._say(f"Stopping {self._names} in Docker")
+            self._report(f"Stopping {self._names} in Docker")
             await self._docker.stop()
-            self._say("Copying the last changes")
+            self._report("Copying the last changes")
             await for_all(self._volumes, lambda each: self._copy_in(each, "3", since="2", final=True))
-            await self._settle()
+            await self._install_copies()
         except (PyswarmError, OSError) as error:
-            raise await self._returned(error) from None
+            raise await self._revert_after_failure(error) from None
         self._enter(Phase.STARTING)
         await self._start(timeout, requests, began)
 
@@ -132,20 +132,20 @@ class Cutover:
     ) -> None:
         """Start the group in pyswarm, or return to Docker."""
         try:
-            self._say(f"Starting {self._names} in pyswarm")
+            self._report(f"Starting {self._names} in pyswarm")
             for request in requests:
                 for text in (await self._client.deploy(request)).warnings:
-                    self._say(f"warning: {text}")
-            healthy = await self._until_healthy(timeout)
+                    self._report(f"warning: {text}")
+            healthy = await self._wait_until_healthy(timeout)
         except (PyswarmError, OSError) as error:
-            raise await self._returned(error) from None
+            raise await self._revert_after_failure(error) from None
         self._enter(Phase.MIGRATED)
         took = (
             ""
             if began is None
             else f", and was healthy {healthy - began:.1f} s after Docker began to stop it"
         )
-        self._say(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
+        self._report(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
 
     def _request(self, stack: Stack) -> DeployRequest:
         specs = desired.specs_of(stack, self._record.engines[0].node_id)
@@ -164,7 +164,7 @@ class Cutover:
             socket=self._record.engine(volume.node).socket, name=volume.name, docker_name=volume.docker_name
         )
 
-    async def _ask(self, volume: VolumeCopy, asked: ask.NodeRequest[T]) -> T:
+    async def _send_command(self, volume: VolumeCopy, asked: ask.NodeRequest[T]) -> T:
         try:
             return await node_client.ask(self._client, asked, node=self._record.engine(volume.node).node_id)
         except PyswarmError as error:
@@ -174,7 +174,7 @@ class Cutover:
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> None:
         """Run one pass of a copy from Docker. It copies only the changes after the pass `since`, if that is given."""
-        await self._ask(
+        await self._send_command(
             volume, ask.ImportDockerVolume(**self._pair(volume), number=number, since=since, final=final)
         )
 
@@ -182,24 +182,26 @@ class Cutover:
         """Delete the incomplete copies in pyswarm's directory."""
         for volume in self._volumes:
             with suppress(PyswarmError):
-                await self._ask(volume, ask.DiscardVolume(name=volume.name))
+                await self._send_command(volume, ask.DiscardVolume(name=volume.name))
 
-    async def _settle(self) -> None:
+    async def _install_copies(self) -> None:
         """Turn the finished copies into pyswarm's volumes, each with the node of its data as its home node."""
         known = {each.spec.name: each for each in await self._client.volumes()}
 
-        async def settle(volume: VolumeCopy) -> None:
+        async def install(volume: VolumeCopy) -> None:
             labels = {ANONYMOUS: ""} if volume.anonymous else dict(known[volume.name].spec.labels)
-            if kept := (await self._ask(volume, ask.SettleVolume(name=volume.name, labels=labels)))["kept"]:
-                self._say(
+            if kept := (await self._send_command(volume, ask.SettleVolume(name=volume.name, labels=labels)))[
+                "kept"
+            ]:
+                self._report(
                     f"The previous data of pyswarm's volume {volume.name} on {volume.node} is kept as {kept}"
                 )
             if not (volume.anonymous or volume.per_node):
                 await self._client.bind(known[volume.name], self._record.engine(volume.node).node_id)
 
-        await for_all(self._volumes, settle)
+        await for_all(self._volumes, install)
 
-    async def _until_healthy(self, timeout: float | None) -> float:
+    async def _wait_until_healthy(self, timeout: float | None) -> float:
         """Wait until all services are healthy and have stayed so. Returns the monotonic time when they first were."""
         services = [
             each for stack in self._record.group for each in await self._client.services(_label(stack))
@@ -207,31 +209,31 @@ class Cutover:
         ids = [each.id for each in services if not each.spec.stopped]
         watch = _FirstHealthy(self._clock)
         await converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
-        before = await self._running()
+        before = await self._running_tasks()
         await asyncio.sleep(watch.since + PROBATION - self._clock.monotonic())
-        after = await self._running()
+        after = await self._running_tasks()
         if gone := sorted({name for id, name in before.items() if id not in after}):
             raise Unavailable(f"{', '.join(gone)} stopped within {PROBATION:g} s of starting")
         return watch.since
 
-    async def _running(self) -> dict[str, str]:
+    async def _running_tasks(self) -> dict[str, str]:
         """Return the service names of the running tasks, by task id."""
         tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
         return {task.id: task.service_name for task in tasks if running(task)}
 
-    async def _returned(self, cause: Exception) -> PyswarmError:
+    async def _revert_after_failure(self, cause: Exception) -> PyswarmError:
         """Return to Docker after a failure, and return the error to raise."""
-        self._say(f"{self._names} cannot be migrated: {cause}\nReturning to Docker")
+        self._report(f"{self._names} cannot be migrated: {cause}\nReturning to Docker")
         try:
             try:
-                await self.go_back(carry=True, urgent=True)
+                await self.revert(carry=True, urgent=True)
             except PyswarmError as error:
                 if self._record.phase != Phase.RETURNING:
                     raise
-                self._say(
+                self._report(
                     f"warning: the data written in pyswarm cannot be copied back: {str(error).splitlines()[0]}"
                 )
-                await self.go_back(carry=False)
+                await self.revert(carry=False)
         except (PyswarmError, OSError) as error:
             return Unavailable(
                 f"the migration of {self._names} failed, and so did the return to Docker: {error}"
@@ -242,7 +244,7 @@ class Cutover:
 
     # ---------------------------------------------------------------------------------- back to Docker
 
-    async def go_back(self, *, carry: bool, urgent: bool = False) -> None:
+    async def revert(self, *, carry: bool, urgent: bool = False) -> None:
         """Let Docker run the group again, from whichever phase it is in. With `carry`, the data written in pyswarm is
         copied back. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
         copied: Sequence[VolumeCopy] = ()
@@ -261,8 +263,8 @@ class Cutover:
             if self._record.phase == Phase.RETURNING and carry:
                 hint += "; with --discard-changes, Docker continues with the data that it had before the migration"
             raise type(error)(f"{error}\n{self._names} may be down. {hint}") from None
-        await self._docker.until_serving()
-        self._say(f"Docker runs {self._names} again")
+        await self._docker.wait_until_serving()
+        self._report(f"Docker runs {self._names} again")
 
     async def _prepare_return(self, *, carry: bool) -> Sequence[VolumeCopy]:
         """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those volumes."""
@@ -281,9 +283,9 @@ class Cutover:
                     "to copy pyswarm's data back, or add --discard-changes to keep Docker's"
                 )
             await self._check_homes()
-            changed = await self._changed()
+            changed = await self._changed_volumes()
             for volume in changed:
-                self._say(f"Copying volume {volume.name} on {volume.node} to Docker")
+                self._report(f"Copying volume {volume.name} on {volume.node} to Docker")
                 await self._copy_out(volume, "1")
             await for_all(changed, lambda each: self._copy_out(each, "2", since="1"))
         except PyswarmError as error:
@@ -305,7 +307,7 @@ class Cutover:
             await for_all(self._record.spares, self._swap)
         unfinished = self._record.phase == Phase.STOPPING
         self._enter(Phase.RESUMING)
-        self._say(f"Starting {self._names} in Docker")
+        self._report(f"Starting {self._names} in Docker")
         await self._docker.resume()
         self._journal.remove(self._record)
         if unfinished:
@@ -327,10 +329,10 @@ class Cutover:
                     f"move {volume.name} {volume.node}`"
                 )
 
-    async def _changed(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:
+    async def _changed_volumes(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:
         volumes = self._volumes if volumes is None else volumes
         same = await for_all(
-            volumes, lambda each: self._ask(each, ask.CompareDockerVolume(**self._pair(each)))
+            volumes, lambda each: self._send_command(each, ask.CompareDockerVolume(**self._pair(each)))
         )
         return [volume for volume, is_same in zip(volumes, same, strict=True) if not is_same]
 
@@ -342,12 +344,15 @@ class Cutover:
         asked = ask.ExportDockerVolume(
             **self._pair(volume), spare=name, number=number, since=since, final=final
         )
-        return Spare(volume=volume, name=name, inode=await self._ask(volume, asked))
+        return Spare(volume=volume, name=name, inode=await self._send_command(volume, asked))
 
     async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
         """Complete the copies of all volumes that were written to. `copied` already have their second pass."""
-        changed = [*copied, *await self._changed([each for each in self._volumes if each not in copied])]
-        self._say("Copying the last changes" if changed else "No volume has changed since the migration")
+        changed = [
+            *copied,
+            *await self._changed_volumes([each for each in self._volumes if each not in copied]),
+        ]
+        self._report("Copying the last changes" if changed else "No volume has changed since the migration")
         return await for_all(
             changed, lambda each: self._copy_out(each, "3", "2" if each in copied else "", final=True)
         )
@@ -366,7 +371,7 @@ class Cutover:
             if not mount.read_only and (name := volume_name(task, mount)) and name not in elsewhere
         }
         for name, host in sorted(written - {(each.name, each.node) for each in self._volumes}):
-            self._say(
+            self._report(
                 f"warning: volume {name} on {host} did not come from Docker, so its data stays in pyswarm"
             )
 
@@ -374,38 +379,38 @@ class Cutover:
         """Warn of the volumes whose changes Docker will not get."""
         for volume in self._volumes:
             try:
-                if not await self._changed([volume]):
+                if not await self._changed_volumes([volume]):
                     continue
                 state = "has changed"
             except PyswarmError:
                 state = "may have changed"
-            self._say(
+            self._report(
                 f"warning: volume {volume.name} on {volume.node} {state} since the migration. Docker continues "
                 "without these changes; they remain in pyswarm's volume"
             )
 
     async def _swap(self, spare: Spare) -> None:
         volume, socket = spare.volume, self._record.engine(spare.volume.node).socket
-        await self._ask(
+        await self._send_command(
             volume,
             ask.SwapDockerVolume(
                 socket=socket, docker_name=volume.docker_name, spare=spare.name, inode=spare.inode
             ),
         )
-        self._say(
+        self._report(
             f"Docker's volume {volume.docker_name} on {volume.node} now has the data from pyswarm; its previous data "
             f"is kept as {spare.name}"
         )
 
     async def _stop_pyswarm(self) -> None:
         """Remove the stacks, which keeps their volumes, and wait until their containers are gone."""
-        self._say(f"Stopping {self._names} in pyswarm")
+        self._report(f"Stopping {self._names} in pyswarm")
         tasks = {stack.name: await self._client.tasks(_label(stack)) for stack in self._record.group}
         for name in (*tasks, *tasks):  # twice, because a network stays while another stack uses it
             with suppress(NotFound):
                 await self._client.remove_stack(name)
         for name, its in tasks.items():
-            await until_gone(self._client, name, services={each.service_id for each in its})
+            await wait_until_gone(self._client, name, services={each.service_id for each in its})
             await node_client.removal(self._client, its)
 
     def _enter(self, phase: Phase) -> None:
@@ -416,7 +421,7 @@ def _label(stack: Stack) -> list[tuple[str, str]]:
     return [("label", f"{STACK_LABEL}={stack.name}")]
 
 
-def _essence(group: Group) -> object:
+def _plan_invariants(group: Group) -> object:
     """Return the parts of a plan that must not change during the copy, because the copies or `--back` rely on them."""
     return [
         (

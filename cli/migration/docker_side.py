@@ -96,7 +96,7 @@ class DockerSide:
             await for_all(stack.containers, lambda each: self._set_restart(each, {"Name": "no"}))
             for batch in reversed(batches):
                 await for_all(batch, lambda each: self._call("POST", f"/containers/{each['Id']}/stop"))
-        await self._until_stopped(self._services)
+        await self._wait_until_stopped(self._services)
 
     async def survey(self) -> tuple[list[str], list[str]]:
         """Return the services and containers that were removed from Docker since `stop`, and those that run again."""
@@ -123,7 +123,9 @@ class DockerSide:
             with suppress(NotFound):
                 if _is_parked(await self._call("GET", f"/services/{service.id}")):
                     services.append(service)
-        await self._until_stopped(services)  # or the old task and the new one would write to the same volume
+        await self._wait_until_stopped(
+            services
+        )  # or the old task and the new one would write to the same volume
         for service in services:
             await self._update(service, lambda _, spec=service.spec: spec)
         for stack in self._projects:
@@ -138,13 +140,13 @@ class DockerSide:
                     if "healthy" in condition
                 }
                 services_of = by_service([each for each in stack.containers if is_running(each)])
-                with suppress(Unavailable):  # start them anyway; `until_serving` reports it
-                    await _until(
+                with suppress(Unavailable):  # start them anyway; `wait_until_serving` reports it
+                    await _poll_until_empty(
                         partial(self._not_healthy, [c for n in awaited for c in services_of.get(n, ())])
                     )
                 await for_all(batch, self._start)
 
-    async def until_serving(self) -> None:
+    async def wait_until_serving(self) -> None:
         """Wait until Docker runs everything again. Raises Unavailable with the names of the missing ones."""
 
         async def missing() -> list[str]:
@@ -159,7 +161,7 @@ class DockerSide:
                     found.append(service["Spec"]["Name"])
             return found
 
-        await _until(missing)
+        await _poll_until_empty(missing)
 
     async def _tasks(self, service: SwarmService) -> Sequence[Json]:
         return await self._call("GET", filtered("/tasks", service=service.id)) or ()
@@ -170,7 +172,7 @@ class DockerSide:
             path = f"/services/{service.id}/update?version={found['Version']['Index']}"
             await self._call("POST", path, change(found["Spec"]))
 
-        await _retried(attempt)
+        await _retry(attempt)
 
     async def _set_restart(self, container: Json, policy: Json) -> None:
         if container["HostConfig"]["RestartPolicy"]["Name"] not in ("", "no"):
@@ -179,7 +181,7 @@ class DockerSide:
 
     async def _start(self, container: Json) -> None:
         with suppress(NotFound):  # it is retried, because pyswarm's node may still hold a port
-            await _retried(lambda: self._call("POST", f"/containers/{container['Id']}/start"))
+            await _retry(lambda: self._call("POST", f"/containers/{container['Id']}/start"))
 
     async def _not_healthy(self, containers: Sequence[Json]) -> list[str]:
         found: list[str] = []
@@ -190,7 +192,7 @@ class DockerSide:
                     found.append(container["Name"][1:])
         return found
 
-    async def _until_stopped(self, services: Sequence[SwarmService]) -> None:
+    async def _wait_until_stopped(self, services: Sequence[SwarmService]) -> None:
         """Wait until neither Swarm nor any machine has a running task of the services. The machines are asked too,
         because Swarm forgets a task that it has not seen running before its container has stopped."""
         names = {each.id: each.spec["Name"] for each in services}
@@ -206,7 +208,7 @@ class DockerSide:
             return sorted(names[each] for each in found)
 
         grace = max(stack.stop_grace for stack in self._record.group)
-        await _until(running, "stopped", grace + STOP_MARGIN)
+        await _poll_until_empty(running, "stopped", grace + STOP_MARGIN)
 
 
 def _is_parked(service: Json) -> bool:
@@ -223,7 +225,7 @@ async def for_all(items: Sequence[Item], step: Callable[[Item], Awaitable[T]]) -
     return results
 
 
-async def _retried(attempt: Callable[[], Awaitable[object]]) -> None:
+async def _retry(attempt: Callable[[], Awaitable[object]]) -> None:
     for left in reversed(range(RETRIES)):
         try:
             await attempt()
@@ -234,7 +236,7 @@ async def _retried(attempt: Callable[[], Awaitable[object]]) -> None:
         await asyncio.sleep(5 * POLL)
 
 
-async def _until(
+async def _poll_until_empty(
     remaining: Callable[[], Awaitable[list[str]]], state: str = "started", seconds: float = START_TIMEOUT
 ) -> None:
     """Poll until nothing remains. Raises Unavailable with the names that remain after `seconds`."""

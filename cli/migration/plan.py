@@ -41,7 +41,7 @@ def is_on_lan(network: Json) -> bool:
     return network["Driver"] in lan_networks.MODES
 
 
-def first_check(healthcheck: Json, *, in_image: bool = False) -> float:
+def first_health_check_delay(healthcheck: Json, *, in_image: bool = False) -> float:
     """Return the seconds until a container's first health check; 0 if it has none. `in_image` says that the image has
     a check, which applies unless `healthcheck` has its own test."""
     healthcheck = healthcheck or {}

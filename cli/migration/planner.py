@@ -41,7 +41,7 @@ def plan(
         tuple(stacks[number] for number in sorted(each for each in component if isinstance(each, int)))
         for component in networkx.connected_components(graph)
     ]
-    return [tuple(_checked(stack, group, inventory, target) for stack in group) for group in groups]
+    return [tuple(_with_checks(stack, group, inventory, target) for stack in group) for group in groups]
 
 
 def _stacks(inventory: Inventory, target: Target, chosen: Mapping[str, str]) -> list[Stack]:
@@ -83,7 +83,7 @@ def _projects(inventory: Inventory) -> dict[str, list[Json]]:
     return projects
 
 
-def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -> Stack:
+def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Target) -> Stack:
     """Add the blockers and notes that depend on other stacks, on other containers and on the pyswarm cluster."""
     blockers, notes = list(stack.blockers), list(stack.notes)
     if sum(each.name == stack.name for each in group) > 1:
@@ -99,7 +99,7 @@ def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -
                 f"Docker's volumes {one.docker_name} on {one.node} and {other.docker_name} on {other.node} would both "
                 f"become {one.name}: give one of them another name"
             )
-    for name, container in _outsiders(group, inventory):
+    for name, container in _other_containers(group, inventory):
         title = f"container {container['Names'][0].lstrip('/')} on {name}"
         used = {each.get("Name") for each in container["Mounts"] if each["RW"]}
         blockers += [
@@ -148,7 +148,7 @@ def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -
     return replace(stack, blockers=tuple(blockers), notes=tuple(notes))
 
 
-def _outsiders(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
+def _other_containers(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
     """Yield the running containers that are not part of the group, each with the name of its machine."""
     own = {each.id for stack in group for each in stack.services}
     own |= {each["Id"] for stack in group for each in stack.containers}

@@ -27,7 +27,7 @@ class Preparation:
     def __init__(self, client: Client, record: Record, say: Callable[[str], None]) -> None:
         self._client = client
         self._record = record
-        self._say = say
+        self._report = say
         self._sources: dict[tuple[str, str], tuple[str, str]] = {}
         """The pinned name of each image that was copied from Docker, and the node that has it, by name and id."""
         self._present: set[tuple[str, str]] = set()
@@ -40,7 +40,7 @@ class Preparation:
         nodes = desired.with_swarm_labels(present, inventory)
         for before, after in zip(present, nodes, strict=True):
             if after.spec != before.spec:
-                self._say(f"Copying the labels of node {after.description.hostname}")
+                self._report(f"Copying the labels of node {after.description.hostname}")
                 await client.update(before, after.spec)
         stacks = [(stack, desired.specs_of(stack, local.node_id)) for stack in self._record.group]
         wanted = [each for _, specs in stacks for each in (*specs.networks, *specs.volumes)]
@@ -64,7 +64,7 @@ class Preparation:
 
     async def _copy_secret(self, secret: SecretSource) -> None:
         """The value passes through memory only, over the cluster's encrypted connections."""
-        self._say(f"Copying secret {secret.name}")
+        self._report(f"Copying secret {secret.name}")
         engine = self._record.engine(secret.node)
         asked = ask.ReadDockerSecret(socket=engine.socket, container=secret.container, path=secret.path)
         try:
@@ -84,7 +84,7 @@ class Preparation:
             reference = f"{image.name}@{image.digest}"
             try:
                 for node in (each for each in places if (reference, each) not in self._present):
-                    self._say(f"Pulling {image.name} on {_hostname(nodes, node)}")
+                    self._report(f"Pulling {image.name} on {_hostname(nodes, node)}")
                     asked = ask.EnsureImage(reference=reference, auth=registry_auth(reference))
                     await node_client.ask(self._client, asked, node=node)
                     self._present.add((reference, node))
@@ -92,7 +92,7 @@ class Preparation:
             except PyswarmError as error:
                 if not image.id:
                     raise
-                self._say(
+                self._report(
                     f"warning: {error}; Docker's copy is used until you run `pyswarm pull {image.name}`"
                 )
         if not image.id:
@@ -102,7 +102,7 @@ class Preparation:
         if stack.kind != "project":  # nodes that lack an image ask the leader first
             places += [each.id for each in nodes if each.manager_status and each.manager_status.leader]
         for node in (each for each in places if (pinned, each) not in self._present):
-            self._say(f"Sending image {image.name} to {_hostname(nodes, node)}")
+            self._report(f"Sending image {image.name} to {_hostname(nodes, node)}")
             saved = node_client.pieces(self._client, ask.SaveImages(references=(pinned,)), node=source)
             async with aclosing(saved):
                 await node_client.ask(self._client, ask.LoadImages(), node=node, data=saved)
@@ -113,7 +113,7 @@ class Preparation:
         """Copy an image from Docker once. Returns its pinned name, and the node that has it."""
         engine = self._record.engine(image.node)
         if (image.name, image.id) not in self._sources:
-            self._say(f"Copying image {image.name} on {engine.name}")
+            self._report(f"Copying image {image.name} on {engine.name}")
             asked = ask.ImportDockerImage(socket=engine.socket, id=image.id, name=image.name)
             await node_client.ask(self._client, asked, node=engine.node_id)
             resolve = ask.ResolveImage(reference=image.name, built=True)

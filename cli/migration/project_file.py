@@ -1,4 +1,5 @@
-"""Writes a Compose file from a project's containers, for a project whose own files are gone or have changed. Pure."""
+"""Writes a Compose file from a project's containers, for a project whose own files are gone or have changed. Does no
+I/O."""
 
 from __future__ import annotations
 
@@ -198,8 +199,8 @@ def _service(
         cpus=host.get("NanoCpus", 0) / 1e9,
         shm_size=None if host.get("ShmSize") == _DEFAULT_SHM else host.get("ShmSize"),
         runtime=None if host.get("Runtime") == "runc" else host.get("Runtime"),
-        pid=_shared(host.get("PidMode") or "", owners),
-        ipc=None if host.get("IpcMode") == "private" else _shared(host.get("IpcMode") or "", owners),
+        pid=_namespace_mode(host.get("PidMode") or "", owners),
+        ipc=None if host.get("IpcMode") == "private" else _namespace_mode(host.get("IpcMode") or "", owners),
         devices=[
             f"{each['PathOnHost']}:{each['PathInContainer']}:{each['CgroupPermissions']}"
             for each in host.get("Devices") or ()
@@ -216,7 +217,7 @@ def _is_id(hostname: str, owners: Mapping[str, str]) -> bool:
     return any(id.startswith(hostname) for id in owners)
 
 
-def _shared(mode: str, owners: Mapping[str, str]) -> str:
+def _namespace_mode(mode: str, owners: Mapping[str, str]) -> str:
     """Convert a `container:ID` namespace mode to `service:NAME`, if the container belongs to the project."""
     owner = owners.get(mode.removeprefix("container:"))
     return f"service:{owner}" if owner else mode
@@ -243,7 +244,7 @@ def _networks(
 ) -> Entry:
     mode = container["HostConfig"]["NetworkMode"]
     if mode in ("host", "none", "bridge") or mode.startswith("container:"):
-        return {"network_mode": _shared(mode, owners)}
+        return {"network_mode": _namespace_mode(mode, owners)}
     automatic = (key, container["Name"].lstrip("/"), container["Id"][:12])
     attached = {
         _key(project, name): present(

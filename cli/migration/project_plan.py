@@ -18,7 +18,7 @@ from cli.migration.plan import (
     Stack,
     VolumeCopy,
     anonymous_mounts,
-    first_check,
+    first_health_check_delay,
     is_anonymous,
     is_on_lan,
     needs_plugin,
@@ -76,8 +76,8 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
     )
     services, host = by_service(containers), machine.engine.name
     mounts = [mount for each in containers for mount in each["Mounts"]]
-    named = sorted({m["Name"] for m in mounts if m["Type"] == "volume" and not is_anonymous(m["Name"])})
-    volumes = {each: machine.volumes[each] for each in named}
+    with_name = sorted({m["Name"] for m in mounts if m["Type"] == "volume" and not is_anonymous(m["Name"])})
+    volumes = {each: machine.volumes[each] for each in with_name}
     attached = {network for each in containers for network in each["NetworkSettings"]["Networks"]}
     networks = {
         each["Name"]: each
@@ -141,7 +141,9 @@ def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
                 for other, condition in needs[name].items()
             )
             started[name] = max(waits, default=0.0)
-            healthy[name] = started[name] + first_check(services[name][0]["Config"].get("Healthcheck"))
+            healthy[name] = started[name] + first_health_check_delay(
+                services[name][0]["Config"].get("Healthcheck")
+            )
     return max(healthy.values())
 
 
@@ -210,7 +212,9 @@ def _load(stack: Stack) -> tuple[Project, StackSpecs]:
             environ=os.environ,
             profiles=["*"],
         )
-    specs = local.only(convert_stack(project, stack.name, one_machine=True), by_service(stack.containers))
+    specs = local.select_services(
+        convert_stack(project, stack.name, one_machine=True), by_service(stack.containers)
+    )
     return project, replace(specs, services=tuple(map(with_tag, specs.services)), builds=())
 
 
@@ -320,7 +324,7 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
     mounts = spec.task.container.mounts
     declared = {posixpath.normpath(each.target) for each in mounts}
 
-    def named(mount: Mount) -> Mount:
+    def with_name(mount: Mount) -> Mount:
         source = sources.get(posixpath.normpath(mount.target))
         if mount.type != "volume" or mount.source or source is None:
             return mount
@@ -330,15 +334,17 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
     count = sum(map(is_running, containers))
     ports = spec.endpoint.ports
     return replace(
-        with_container(spec, mounts=tuple(map(named, (*mounts, *of_image)))),
+        with_container(spec, mounts=tuple(map(with_name, (*mounts, *of_image)))),
         mode=replace(spec.mode, replicas=count or len(containers)),
         stopped=not count,
         depends_on=tuple(each for each in spec.depends_on if each.service in running),
-        endpoint=replace(spec.endpoint, ports=_with_chosen(ports, containers[0]) if count == 1 else ports),
+        endpoint=replace(
+            spec.endpoint, ports=_with_assigned_ports(ports, containers[0]) if count == 1 else ports
+        ),
     )
 
 
-def _with_chosen(ports: Sequence[PortConfig], container: Json) -> tuple[PortConfig, ...]:
+def _with_assigned_ports(ports: Sequence[PortConfig], container: Json) -> tuple[PortConfig, ...]:
     """Keep the port numbers that Docker chose."""
     fixed = {each.published_port for each in ports}
     chosen = {target: port for _, port, target in _bound(container) if port not in fixed}

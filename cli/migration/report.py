@@ -1,4 +1,4 @@
-"""Renders the plan for the terminal. Pure."""
+"""Renders the plan for the terminal. Does no I/O."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class Session:
 
     async def show(self, client: Client | None) -> None:
         """Print the plan, and write the Compose files."""
-        inventory, groups = await self._shown(client)
+        inventory, groups = await self._print_plan(client)
         for record in filter(lambda each: self._is_selected(each.group), self.journal.records()):
             click.echo(report.state_line(record))
         if not groups:
@@ -58,7 +58,7 @@ class Session:
         with self.journal.locked():
             for record in filter(lambda each: self._is_selected(each.group), self.journal.records()):
                 await self._continue(client, record)
-            inventory, groups = await self._shown(client)
+            inventory, groups = await self._print_plan(client)
             if not groups:
                 click.echo("Docker runs nothing else that can be migrated.")
                 return
@@ -101,17 +101,17 @@ class Session:
                 f"the settings from before the migration and {data}?"
             )
             for record in records:
-                await self._cutover(client, record).go_back(carry=carry)
+                await self._cutover(client, record).revert(carry=carry)
 
     async def _continue(self, client: Client, record: Record) -> None:
         if record.phase == Phase.STARTING:
             await self._cutover(client, record).continue_start(self.timeout)
         elif record.phase == Phase.STOPPING:
             # Docker serves again during the new copy, which may take long.
-            _say(
+            _print(
                 f"The migration of {names(record.group)} was interrupted before pyswarm ran it, and starts over"
             )
-            await self._cutover(client, record).go_back(carry=False)
+            await self._cutover(client, record).revert(carry=False)
         elif record.phase == Phase.MIGRATED:
             click.echo(report.state_line(record))
         else:
@@ -126,14 +126,14 @@ class Session:
         await self._cutover(client, record).migrate(inventory, plan_again, self.timeout)
 
     def _cutover(self, client: Client, record: Record) -> Cutover:
-        return Cutover(client, self.journal, record, self.clock, _say)
+        return Cutover(client, self.journal, record, self.clock, _print)
 
     async def _plan(self, client: Client | None) -> tuple[Inventory, list[Group]]:
         inventory = await docker.read(client, self.sockets)
         moved = [stack.name for record in self.journal.records() for stack in record.group]
         return inventory, planner.plan(inventory, await docker.read_target(client), self.volume_nodes, moved)
 
-    async def _shown(self, client: Client | None) -> tuple[Inventory, list[Group]]:
+    async def _print_plan(self, client: Client | None) -> tuple[Inventory, list[Group]]:
         """Print the plan of the selected groups, and return them."""
         inventory, everything = await self._plan(client)
         known = [
@@ -182,6 +182,6 @@ class Session:
         click.confirm(question, abort=True)
 
 
-def _say(text: str) -> None:
+def _print(text: str) -> None:
     with suppress(OSError):  # a closed terminal must not stop a cutover
         click.echo(text)

@@ -1,4 +1,4 @@
-"""Converts the spec of a Swarm service to a service of a Compose file. Pure.
+"""Converts the spec of a Swarm service to a service of a Compose file. Does no I/O.
 
 Values that are Swarm's defaults are left out, so that the file reads like one that a person wrote."""
 
@@ -15,7 +15,7 @@ from pyswarm.specs import IMAGE_LABEL, STACK_LABEL
 
 Entry = dict[str, Any]  # Any: a value of a Compose file
 
-_PLAIN = {
+_DIRECT_FIELDS = {
     "entrypoint": "Command",
     "command": "Args",
     "hostname": "Hostname",
@@ -49,7 +49,7 @@ def service(spec: Json) -> Entry:
     variables = [each.partition("=") for each in container.get("Env") or ()]
     return present(
         image=container["Image"].partition("@")[0] if has_tag(container["Image"]) else container["Image"],
-        **{key: container.get(field) for key, field in _PLAIN.items()},
+        **{key: container.get(field) for key, field in _DIRECT_FIELDS.items()},
         environment={name: value for name, equals, value in variables if equals},
         labels=own_labels(container),
         ports=[_port(each) for each in (spec.get("EndpointSpec") or {}).get("Ports") or ()],
@@ -59,7 +59,7 @@ def service(spec: Json) -> Entry:
         dns_opt=dns.get("Options"),
         ulimits=ulimits(container.get("Ulimits")),
         security_opt=_security(container.get("Privileges") or {}),
-        stop_grace_period=_unless(duration(container.get("StopGracePeriod")), "10s"),
+        stop_grace_period=_unless_default(duration(container.get("StopGracePeriod")), "10s"),
         healthcheck=healthcheck(container.get("Healthcheck") or {}),
         logging=present(driver=log.get("Name"), options=log.get("Options")),
         deploy=_deploy(spec),
@@ -79,7 +79,11 @@ def not_converted(spec: Json) -> list[str]:
     task = spec["TaskTemplate"]
     container, resources = task["ContainerSpec"], task.get("Resources") or {}
     privileges = container.get("Privileges") or {}
-    found = [key for key, value in container.items() if value and key not in (*_CONVERTED, *_PLAIN.values())]
+    found = [
+        key
+        for key, value in container.items()
+        if value and key not in (*_CONVERTED, *_DIRECT_FIELDS.values())
+    ]
     found += [
         key for key in ("CredentialSpec", "SELinuxContext") if any((privileges.get(key) or {}).values())
     ]
@@ -124,7 +128,7 @@ def _deploy(spec: Json) -> Entry:
     placement, restart = task.get("Placement") or {}, task.get("RestartPolicy") or {}
     resources = task.get("Resources") or {}
     return _mode(spec["Mode"]) | present(
-        endpoint_mode=_unless((spec.get("EndpointSpec") or {}).get("Mode"), "vip"),
+        endpoint_mode=_unless_default((spec.get("EndpointSpec") or {}).get("Mode"), "vip"),
         labels=own_labels(spec),
         placement=present(
             constraints=placement.get("Constraints"),
@@ -138,8 +142,8 @@ def _deploy(spec: Json) -> Entry:
             reservations=_resources(resources.get("Reservations") or {}),
         ),
         restart_policy=present(
-            condition=_unless(restart.get("Condition"), "any"),
-            delay=_unless(duration(restart.get("Delay")), "5s"),
+            condition=_unless_default(restart.get("Condition"), "any"),
+            delay=_unless_default(duration(restart.get("Delay")), "5s"),
             max_attempts=restart.get("MaxAttempts"),
             window=duration(restart.get("Window") or None),
         ),
@@ -204,10 +208,10 @@ def file_reference(key: str, file: Json) -> str | Entry:
     """Return an entry of a service's `secrets` or `configs`."""
     entry = present(
         source=key,
-        target=_unless(file["Name"], key),
-        uid=_unless(file.get("UID"), "0"),
-        gid=_unless(file.get("GID"), "0"),
-        mode=_unless(f"0{file.get('Mode', 0o444):o}", "0444"),
+        target=_unless_default(file["Name"], key),
+        uid=_unless_default(file.get("UID"), "0"),
+        gid=_unless_default(file.get("GID"), "0"),
+        mode=_unless_default(f"0{file.get('Mode', 0o444):o}", "0444"),
     )
     return entry if len(entry) > 1 else key
 
@@ -242,7 +246,7 @@ def present(**values: Any) -> Entry:
     return {key: value for key, value in values.items() if value}
 
 
-def _unless(value: object, default: object) -> object:
+def _unless_default(value: object, default: object) -> object:
     return None if value == default else value
 
 

@@ -1,4 +1,4 @@
-"""Plans the migration of one Swarm stack, and writes its Compose file. Pure."""
+"""Plans the migration of one Swarm stack, and writes its Compose file. Does no I/O."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from cli.migration.plan import (
     SwarmService,
     VolumeCopy,
     anonymous_mounts,
-    first_check,
+    first_health_check_delay,
     is_anonymous,
     needs_plugin,
 )
@@ -156,7 +156,7 @@ class _Planner:
             # A container's summary is the only place where a check from its image shows.
             checked = any("health" in found.get("Status", "") for _, found in containers)
             check = spec["TaskTemplate"]["ContainerSpec"].get("Healthcheck")
-            self._health_delay = max(self._health_delay, first_check(check, in_image=checked))
+            self._health_delay = max(self._health_delay, first_health_check_delay(check, in_image=checked))
             self._images[f"{self._name}_{key}"] = _image(spec, containers)
             self._ports += [_port_text(each) for each in (spec.get("EndpointSpec") or {}).get("Ports") or ()]
         mounts, data_nodes = self._mounts(service, spec, key, containers)
@@ -166,7 +166,7 @@ class _Planner:
             configs=self._config_references(spec),
         )
         entry |= self._attachments(spec, key)
-        self._place(spec, entry, containers, data_nodes)
+        self._translate_placement(spec, entry, containers, data_nodes)
         self._sections["services"][key] = entry | present(deploy=entry.pop("deploy", None))
         return SwarmService(id=service["ID"], name=f"{self._name}_{key}", spec=spec)
 
@@ -209,7 +209,7 @@ class _Planner:
                 )
         return found
 
-    def _place(
+    def _translate_placement(
         self, spec: Json, entry: Entry, containers: Sequence[tuple[Machine, Json]], data_nodes: set[str]
     ) -> None:
         """Translate the constraints that name Swarm's nodes, and add constraints for the nodes with the service's data.
@@ -228,11 +228,13 @@ class _Planner:
         added: list[str] = []
         if nodes and "Replicated" in spec["Mode"]:
             in_swarm = {self._inventory.hostname(each["ID"]): each["ID"] for each in self._inventory.nodes}
-            if pins := [each for each in _only("node.id", nodes, in_swarm) if each not in own]:
+            if pins := [
+                each for each in _constraints_for_nodes("node.id", nodes, in_swarm) if each not in own
+            ]:
                 spec["TaskTemplate"]["Placement"] = {**placement, "Constraints": [*own, *pins]}
             if binds or len(nodes) > 1:
                 hosts = {*in_swarm, *(each.description.hostname for each in self._target.nodes)}
-                added = _only("node.hostname", nodes, {host: host for host in sorted(hosts)})
+                added = _constraints_for_nodes("node.hostname", nodes, {host: host for host in sorted(hosts)})
         if binds:
             pinned = ", and is constrained to the nodes where it runs now" if added else ""
             self._notes.append(f"service {spec['Name']} keeps using {', '.join(binds)} in place{pinned}")
@@ -377,7 +379,10 @@ class _Planner:
                 "its own Compose file, with `x-pyswarm: {volumes_per_slot: true}`, and copy the data yourself"
             )
         else:
-            hosts = [each.engine.name for each in self._with_data(source, self._holders(source))]
+            hosts = [
+                each.engine.name
+                for each in self._machines_with_data(source, self._machines_with_volume(source))
+            ]
             per_node = len(hosts) > 1
             self._volumes += [
                 VolumeCopy(name=name, docker_name=source, node=h, per_node=per_node) for h in hosts
@@ -390,15 +395,15 @@ class _Planner:
         """Return the `Driver` and `Options` of a mount's volume. Docker ignores the mount's own if the volume exists,
         so they come from a machine that has it, preferably one that uses it."""
         source = mount.get("Source") or ""
-        holders = sorted(self._holders(source), key=lambda each: not _task_mounts(each, source))
+        holders = sorted(self._machines_with_volume(source), key=lambda each: not _task_mounts(each, source))
         driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}
         return holders[0].volumes[source] if holders else {**driver, "Driver": driver.get("Name")}
 
-    def _holders(self, volume: str) -> list[Machine]:
+    def _machines_with_volume(self, volume: str) -> list[Machine]:
         """Return the Swarm machines that have a volume of this name."""
         return [each for each in self._inventory.machines if each.engine.swarm_id and volume in each.volumes]
 
-    def _with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
+    def _machines_with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
         """Return the machines whose data of a volume is copied: those on which a running task has it mounted."""
         used = [each for each in holders if _task_mounts(each, volume)]
         hosts, choice = ", ".join(each.engine.name for each in used or holders), self._chosen.get(volume)
@@ -529,7 +534,7 @@ def _image(spec: Json, containers: Sequence[tuple[Machine, Json]]) -> Image:
     return Image.of(reference, id=container["ImageID"], node=machine.engine.name)
 
 
-def _only(attribute: str, nodes: set[str], values: Mapping[str, str]) -> list[str]:
+def _constraints_for_nodes(attribute: str, nodes: set[str], values: Mapping[str, str]) -> list[str]:
     """Return the constraints that allow only these nodes. `values` has the attribute's value for every node."""
     others = [value for name, value in sorted(values.items()) if name not in nodes]
     if others and len(nodes) == 1:

@@ -27,7 +27,7 @@ class Activity:
     step: str = ""
     last_line: str = ""
 
-    def see(self, line: str) -> bool:
+    def feed(self, line: str) -> bool:
         """Update the progress from one line of output. Returns whether the line starts a new step."""
         line = " ".join(_CONTROL.sub("", line.replace("\t", " ")).split())
         found = _STEP.fullmatch(line)
@@ -64,8 +64,8 @@ async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], N
     """
     state, started = Activity(title), clock.monotonic()
 
-    def see(line: str) -> None:
-        if state.see(line) and not is_interactive():
+    def on_line(line: str) -> None:
+        if state.feed(line) and not is_interactive():
             print(
                 f"  {title}: {state.step}" if len(_running) > 1 else f"  {state.step}",
                 file=sys.stderr,
@@ -82,7 +82,7 @@ async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], N
     _running.append((state, started))
     try:
         async with run_concurrently(redraw()):
-            yield see
+            yield on_line
     finally:
         _running.remove((state, started))
         if is_interactive():

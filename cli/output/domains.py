@@ -29,7 +29,7 @@ def explain(domain: Domain) -> None:
         warn(paragraph(remedy, "  > ", "    "))
 
 
-async def settled(
+async def wait_until_settled(
     client: Client, chosen: Callable[[Domain], bool], seconds: float = WAIT
 ) -> Sequence[Domain]:
     """Return the chosen domains once none is pending, or after `seconds`."""
@@ -50,7 +50,7 @@ async def show_addresses(
     names = {spec.name for spec in specs if spec.domains}
     if not names:
         return
-    found = await settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
+    found = await wait_until_settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
     for each in found:
         if described.needs_attention(each) or (wait and each.state == "pending"):
             explain(each)

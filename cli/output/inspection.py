@@ -28,7 +28,7 @@ class Failures:
         self._kinds = kinds
 
     @contextmanager
-    def kept(self, of: str = "") -> Generator[None]:
+    def collect(self, of: str = "") -> Generator[None]:
         """Catch an error raised in the block and save it for `finish`.
 
         `of` is the object's name, which is prefixed to an error that does not mention it.
@@ -50,7 +50,7 @@ async def gather(
     found: list[T] = []
     failures = Failures((NotFound, Conflict))
     for ref in refs:
-        with failures.kept():
+        with failures.collect():
             found.append(await fetch(ref))
     return found, failures.errors
 
@@ -92,7 +92,7 @@ async def remove_each(refs: Sequence[str], remove: Callable[[str], Awaitable[Non
     """Remove each object and print its name. Continues after an error, and raises all errors at the end."""
     failures = Failures()
     for ref in refs:
-        with failures.kept():
+        with failures.collect():
             await remove(ref)
             click.echo(ref)
     failures.finish()
@@ -103,7 +103,7 @@ async def remove_all(client: Client, kind: Kind, refs: Sequence[str], *, force: 
     await remove_each(refs, lambda ref: client.remove(kind, ref, force=force))
 
 
-async def unless_gone(removal: Awaitable[None], force: bool) -> None:
+async def ignore_missing(removal: Awaitable[None], force: bool) -> None:
     """Await a removal. With `force`, a missing object is not an error."""
     try:
         await removal

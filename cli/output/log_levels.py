@@ -56,14 +56,14 @@ class Threshold:
     """A filter that passes lines at or above a level, together with the stack traces that follow them."""
 
     def __init__(self, level: str) -> None:
-        self._least = _WORDS[level]
+        self._minimum = _WORDS[level]
         self._passing: set[Hashable] = set()
         """The log sources whose most recent line passed the filter."""
 
     def passes(self, source: Hashable, line: str) -> bool:
         """Return whether to show the line. Call it for every line, in the order in which `source` wrote them."""
         level = level_of(line)
-        if level >= self._least:
+        if level >= self._minimum:
             self._passing.add(source)
         elif level >= 0 or not _TRACE.match(_COLOUR.sub("", line)):
             self._passing.discard(source)

@@ -192,7 +192,7 @@ def node(found: Node) -> str:
     lines += _labels(found.spec.labels)
     lines += [
         f"Hostname:              \t{description.hostname}",
-        f"Joined at:             \t{_moment(found.meta.created_at)}",
+        f"Joined at:             \t{_format_time(found.meta.created_at)}",
         "Status:",
         f" State:\t\t\t{found.status.state.name.capitalize()}",
         *([f" Message:              \t{found.status.message}"] if found.status.message else []),
@@ -232,7 +232,7 @@ def _plugins(found: Node) -> list[str]:
     return ["Plugins:", *(f" {kind}:\t\t{', '.join(kinds[kind])}" for kind in sorted(kinds))] if kinds else []
 
 
-def _moment(stamp: float) -> str:
+def _format_time(stamp: float) -> str:
     """Format a time as Docker's pretty output does: `2026-01-02 03:04:05.123 +0000 utc`."""
     from pyswarm.clock import rfc3339
     from pyswarm.docker.gotemplate import Time
@@ -254,8 +254,8 @@ def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time
         f"Name:{gap}{found.spec.name}",
         *_labels(found.spec.labels),
         *extra,
-        f"Created at:{before_time}{_moment(found.meta.created_at)}",
-        f"Updated at:{before_time}{_moment(found.meta.updated_at)}",
+        f"Created at:{before_time}{_format_time(found.meta.created_at)}",
+        f"Updated at:{before_time}{_format_time(found.meta.updated_at)}",
     ]
     return "\n".join(lines) + "\n"
 

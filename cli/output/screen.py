@@ -7,9 +7,9 @@ import re
 import sys
 from collections.abc import Sequence
 
-SHORTEST = 16
+MIN_CELL_WIDTH = 16
 """Minimum number of characters that a truncated cell keeps."""
-_LEAST = 10
+_MIN_COLUMN_WIDTH = 10
 _GAP = 1
 """Spaces between columns on a narrow terminal."""
 _INDENT = "   "
@@ -31,41 +31,44 @@ def width() -> int:
     return os.get_terminal_size(sys.stdout.fileno()).columns
 
 
-def fitted(lines: Sequence[str], columns: int) -> list[str]:
+def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
     """Shrink tab-separated lines (header first) so that they fit in `columns` once aligned, if possible. Drops empty
     columns, shortens ids, then truncates the widest cells. Names are never truncated."""
     rows = [line.split("\t") for line in lines]
-    if len(rows) > 1 and _taken(rows) > columns:
+    if len(rows) > 1 and _total_width(rows) > columns:
         kept_columns = [
             i for i, column in enumerate(zip(*rows[1:], strict=True)) if i == 0 or any(map(str.strip, column))
         ]
         rows = [[_FULL_ID.sub(r"\1", row[i]) if i == 0 else row[i] for i in kept_columns] for row in rows]
     whole = [[*row] for row in rows]
-    while (over := _taken(rows) - columns) > 0:
+    while (over := _total_width(rows) - columns) > 0:
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        spare = [0 if rows[0][i] in _NAMES else wide - SHORTEST for i, wide in enumerate(widths)]
+        spare = [0 if rows[0][i] in _NAMES else wide - MIN_CELL_WIDTH for i, wide in enumerate(widths)]
         most = max(spare)
         if most <= 0:
-            return _folded(whole, columns)  # truncating further would make the cells unreadable
+            return _fold_rows(whole, columns)  # truncating further would make the cells unreadable
         index = spare.index(most)
         keep = widths[index] - min(over, max(1, most // 2))
         for row in rows[1:]:
-            row[index] = _cut(row[index], keep, rows[0][index])
+            row[index] = _truncate(row[index], keep, rows[0][index])
     return ["\t".join(row) for row in rows]
 
 
-def _cut(text: str, keep: int, header: str) -> str:
+def _truncate(text: str, keep: int, header: str) -> str:
     """Truncate a cell to `keep` characters. An image name keeps its end, and anything else its beginning."""
     if len(text) <= keep:
         return text
     return f"…{text[1 - keep :]}" if header == _IMAGE else f"{text[: keep - 1]}…"
 
 
-def _folded(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
+def _fold_rows(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
     """Spread each row over several lines, with as many columns per line as fit and continuation lines indented."""
     kept_columns = [i for i, name in enumerate(rows[0]) if name not in _IMPLIED]
     table = [
-        [_cut(row[i], _IMAGE_WIDTH, rows[0][i]) if rows[0][i] == _IMAGE else row[i] for i in kept_columns]
+        [
+            _truncate(row[i], _IMAGE_WIDTH, rows[0][i]) if rows[0][i] == _IMAGE else row[i]
+            for i in kept_columns
+        ]
         for row in rows
     ]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
@@ -85,9 +88,9 @@ def fits(text: str, columns: int) -> bool:
     return max(map(len, text.splitlines())) <= columns
 
 
-def _taken(rows: Sequence[Sequence[str]]) -> int:
+def _total_width(rows: Sequence[Sequence[str]]) -> int:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return sum(max(_LEAST, wide + _GAP) for wide in widths[:-1]) + widths[-1]
+    return sum(max(_MIN_COLUMN_WIDTH, wide + _GAP) for wide in widths[:-1]) + widths[-1]
 
 
 def coloured(text: str) -> str:

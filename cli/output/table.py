@@ -1,5 +1,5 @@
-"""Output formats of `ls`, `ps` and `inspect`: tables, templates, JSON and YAML. Pure except for reading the terminal's
-width.
+"""Output formats of `ls`, `ps` and `inspect`: tables, templates, JSON and YAML. Does no I/O except reading the
+terminal's width.
 
 A row is a Struct of named fields. `--format` is `table`, `json`, `yaml`, `table TEMPLATE` or a template, which is
 evaluated per row as in Docker. Columns follow the rules of Go's text/tabwriter."""
@@ -38,7 +38,7 @@ class Layout:
     def header(self, name: str) -> str:
         return self.headers.get(name, re.sub("(?<=[a-z])(?=[A-Z])", " ", name).upper())
 
-    def showing(self, *columns: str) -> Layout:
+    def with_columns(self, *columns: str) -> Layout:
         """Return a copy of this table layout with different default columns."""
         return replace(self, columns=columns, others=(*self.columns, *self.others))
 
@@ -88,7 +88,7 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
     table = _lines(rows, layout, source.removeprefix("table").strip())
     if format or not (columns := screen.width()):
         return aligned(table)
-    table = screen.fitted(table, columns)
+    table = screen.fit_to_width(table, columns)
     shown = (aligned(table, padding) for padding in (PADDING, PADDING - 1))
     return screen.coloured(next((text for text in shown if screen.fits(text, columns)), aligned(table, 1)))
 

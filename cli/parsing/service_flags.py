@@ -1,4 +1,4 @@
-"""The flags of `service create` and `service update`, and how they change a spec. Pure except for reading env files.
+"""The flags of `service create` and `service update`, and how they change a spec. Does no I/O except reading env files.
 
 `apply` serves both commands: creating a service is updating a blank spec. A flag that was not given is None (or an
 empty tuple) and changes nothing."""

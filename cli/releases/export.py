@@ -87,7 +87,7 @@ def _save(stack: str, sources: StackSources, output: Path) -> None:
     )
     if variables:
         files.setdefault(VARIABLES_FILE, variables.encode())
-    if outside := [name for name in (*files, sources.directory) if not _inside(output, name)]:
+    if outside := [name for name in (*files, sources.directory) if not _is_inside(output, name)]:
         raise Invalid(f"the revision's file {outside[0]!r} would be written outside {output}")
     output.mkdir(mode=0o700, parents=True, exist_ok=True)
     (output / sources.directory).mkdir(parents=True, exist_ok=True)
@@ -106,7 +106,7 @@ def _save(stack: str, sources: StackSources, output: Path) -> None:
     warn(f"To deploy these files, run in {output}:\n  {_command(stack, sources)}")
 
 
-def _inside(directory: Path, name: str) -> bool:
+def _is_inside(directory: Path, name: str) -> bool:
     return (directory / name).resolve().is_relative_to(directory.resolve())
 
 

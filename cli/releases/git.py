@@ -100,7 +100,7 @@ async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) ->
     try:
         async with asyncio.timeout(options.get("timeout") or None):
             async with run_concurrently(*([] if options["quiet"] else [_show_builds(client, name)])):
-                source = await _prepared(client, name, options["quiet"])
+                source = await _wait_for_revision(client, name, options["quiet"])
             if source.trouble:
                 raise PyswarmError(source.trouble)
             if source.failure:
@@ -142,7 +142,7 @@ async def _show_builds(client: Client, name: str) -> None:
                 build = {each.id: each for each in await running()}.get(build.id)
 
 
-async def _prepared(client: Client, name: str, quiet: bool) -> GitSource:
+async def _wait_for_revision(client: Client, name: str, quiet: bool) -> GitSource:
     """Wait until the requested commit has made a revision or has failed, and return the stack's `GitSource`."""
     shown, failures = "", 0
     while True:

@@ -33,7 +33,7 @@ BUILD_LINES = 15
 
 
 async def run(job: GitJob) -> GitJobResult:
-    def shown(text: object) -> str:
+    def with_relative_paths(text: object) -> str:
         """Return the text with its paths relative to the repository's root."""
         short = str(text).replace(f"{job.checkout}/", "").replace(f"{shown_path(job.checkout)}/", "")
         return short.encode(errors="replace").decode()
@@ -45,10 +45,10 @@ async def run(job: GitJob) -> GitJobResult:
         async with Client(job.control) as client:
             answer = await _deploy(client.speaking_for(author), job)
     except (Unavailable, Conflict) as error:
-        return GitJobResult(outcome="interrupted", error=shown(error))
+        return GitJobResult(outcome="interrupted", error=with_relative_paths(error))
     except PyswarmError as error:
-        return GitJobResult(outcome="broken", error="\n".join((shown(error), *notes)))
-    return GitJobResult(outcome="deployed", warnings=(*notes, *map(shown, answer.warnings)))
+        return GitJobResult(outcome="broken", error="\n".join((with_relative_paths(error), *notes)))
+    return GitJobResult(outcome="deployed", warnings=(*notes, *map(with_relative_paths, answer.warnings)))
 
 
 async def _deploy(client: Client, job: GitJob) -> DeployResponse:

@@ -69,7 +69,7 @@ async def history(client: Client, name: str, format: str, no_trunc: bool, quiet:
 
 
 def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
-    def cut(text: str, width: int) -> str:
+    def shorten(text: str, width: int) -> str:
         return text if full else human.ellipsis(" ".join(text.split()), width)
 
     return row(
@@ -82,8 +82,8 @@ def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
         Author=revision.author,
         Trigger=revision.trigger,
         Commit=revision.commit if full else short_commit(revision),
-        Description=cut(description(revision), 40),
-        Error=cut(str(revision.reason or ""), 60),
+        Description=shorten(description(revision), 40),
+        Error=shorten(str(revision.reason or ""), 60),
         Images=", ".join(revision.images),
         Output=revision.output,
     )
@@ -148,7 +148,7 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     from compose.revisions import restored
 
     await history_of(client, name)
-    target = _made(await client.rollback_stack(name, number or 0, dry_run=True)).restores
+    target = _revision_of(await client.rollback_stack(name, number or 0, dry_run=True)).restores
     if dry_run or not options["quiet"]:
         warn(f"Rolling {name} back to revision {target}")
         running = (await client.revision(name)).content
@@ -162,9 +162,9 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
     for line in filter(None, map(action_line, answer.actions)):
         click.echo(line)
     if not options["detach"]:
-        await rollout.follow(client, _made(answer), options)
+        await rollout.follow(client, _revision_of(answer), options)
 
 
-def _made(answer: DeployResponse) -> StackRevision:
+def _revision_of(answer: DeployResponse) -> StackRevision:
     assert answer.stack_revision is not None, "every rollback makes a revision"
     return answer.stack_revision

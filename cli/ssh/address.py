@@ -1,4 +1,4 @@
-"""Parses `ssh://[user@]host[:port][/path]`. Pure."""
+"""Parses `ssh://[user@]host[:port][/path]`. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decides from a server's facts whether it can become a node. Pure."""
+"""Decides from a server's facts whether it can become a node. Does no I/O."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from pyswarm.docker import human
 
 HOME = "/opt/pyswarm"
-LEAST_FREE = 1024**3
+MIN_FREE_BYTES = 1024**3
 """The free bytes that an installation requires. The packages and pyswarm take about half of this."""
-LEAST_PYTHON = (3, 11)
-_MARK = "pyswarm-fact "
+MIN_PYTHON = (3, 11)
+_FACT_PREFIX = "pyswarm-fact "
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Facts:
 
 def parse(lines: Iterable[str]) -> Facts:
     """Parse the output of `probe`. Other lines, such as a login script's, are ignored."""
-    pairs = [_first_word(line.partition(_MARK)[2]) for line in lines if _MARK in line]
+    pairs = [_first_word(line.partition(_FACT_PREFIX)[2]) for line in lines if _FACT_PREFIX in line]
     last = dict(pairs)
 
     def split(wanted: str) -> list[tuple[str, str]]:
@@ -94,7 +94,7 @@ def _membership(settings: str) -> Membership:
         return Membership("unknown", "unknown", "node")
 
 
-def needs_program(facts: Facts, version: str) -> bool:
+def needs_install(facts: Facts, version: str) -> bool:
     """Return whether pyswarm must be installed. An existing node keeps its version until `pyswarm upgrade`."""
     return not facts.program or (facts.member is None and facts.version != version)
 
@@ -106,7 +106,7 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
             f"{facts.system or 'its distribution'} has no apt: use Debian or Ubuntu, or install pyswarm there by hand "
             "(`pyswarm setup` lists the packages) and run `pyswarm init` or `pyswarm join` on it"
         )
-    if needs_program(facts, version):
+    if needs_install(facts, version):
         yield from _installation_problems(facts, version)
     if facts.member is None and (taken := sorted(facts.listening.intersection(ports))):
         yield (
@@ -116,7 +116,7 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
 
 
 def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
-    if facts.python is not None and facts.python < LEAST_PYTHON:
+    if facts.python is not None and facts.python < MIN_PYTHON:
         yield (
             f"{facts.system} has Python {facts.python[0]}.{facts.python[1]}, and pyswarm needs 3.11: use Debian 12, "
             "Ubuntu 24.04 or a later release"
@@ -129,5 +129,5 @@ def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
     if facts.occupied:
         yield f"{HOME} exists and is not an installation of pyswarm: move it away"
     for place, size in facts.free.items():
-        if size < LEAST_FREE:
-            yield f"{place} has {human.binary_size(size)} free, and needs {human.binary_size(LEAST_FREE)}"
+        if size < MIN_FREE_BYTES:
+            yield f"{place} has {human.binary_size(size)} free, and needs {human.binary_size(MIN_FREE_BYTES)}"

@@ -22,7 +22,7 @@ _OPTIONS = (
     # Settings for interactive logins, which the user's configuration may have for this host
     *("RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no"),
 )
-_LONGEST_DIRECTORY = 45
+_MAX_DIRECTORY_LENGTH = 45
 """A socket's path has at most 103 bytes on macOS, and `ssh` appends 58."""
 
 Stream = int | IO[bytes]
@@ -31,7 +31,7 @@ Stream = int | IO[bytes]
 def socket_directory() -> Path:
     """Return this user's private directory for sockets. Raises Invalid if another user could have access to it."""
     place = Path(os.environ.get("XDG_RUNTIME_DIR") or "/tmp", f"pyswarm-ssh-{os.geteuid()}")
-    if len(bytes(place)) > _LONGEST_DIRECTORY or not os.access(place.parent, os.W_OK):
+    if len(bytes(place)) > _MAX_DIRECTORY_LENGTH or not os.access(place.parent, os.W_OK):
         place = Path("/tmp", place.name)
     place.mkdir(mode=0o700, exist_ok=True)
     found = place.lstat()
@@ -62,7 +62,7 @@ def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Strea
     try:
         return subprocess.Popen(line, stdin=stdin, stdout=stdout, stderr=subprocess.PIPE)
     except FileNotFoundError:
-        raise _missing(line[0]) from None
+        raise _missing_program(line[0]) from None
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
@@ -85,13 +85,13 @@ def attach(address: Address, command: Sequence[str], *, terminal: bool) -> int:
     try:
         code = subprocess.call(line)
     except FileNotFoundError:
-        raise _missing(line[0]) from None
+        raise _missing_program(line[0]) from None
     if code == SSH_FAILED:
         raise failure(address, "")
     return code
 
 
-def _missing(program: str) -> MissingProgram:
+def _missing_program(program: str) -> MissingProgram:
     return MissingProgram(program, "openssh-client", "ssh:// addresses need it")
 
 

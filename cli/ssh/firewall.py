@@ -1,4 +1,4 @@
-"""The firewall rules that nodes need between each other, as commands for ufw and firewalld. Pure."""
+"""The firewall rules that nodes need between each other, as commands for ufw and firewalld. Does no I/O."""
 
 from __future__ import annotations
 

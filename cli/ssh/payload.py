@@ -66,7 +66,7 @@ def _dependencies(requirements: Iterable[str]) -> dict[str, metadata.Distributio
 
 
 def fits(tag: str, facts: Facts) -> bool:
-    """Return whether a wheel with this tag may fit the server. The server's pip makes the exact check. Pure."""
+    """Return whether a wheel with this tag may fit the server. The server's pip makes the exact check. Does no I/O."""
     _, abi, platform = tag.split("-")
     if platform == "any":
         return True

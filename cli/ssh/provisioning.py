@@ -29,7 +29,7 @@ from pyswarm.docker import human
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Node
 
-MOST_AT_ONCE = 8
+MAX_PARALLEL = 8
 """The maximum number of workers that are installed concurrently."""
 _STEP = "pyswarm-step "
 
@@ -63,10 +63,10 @@ class _Progress:
     """Prints one line per step on standard error, with the time since the start."""
 
     def __init__(self) -> None:
-        self._began = time.monotonic()
+        self._started_at = time.monotonic()
 
     def __call__(self, address: Address, text: str) -> None:
-        minutes, seconds = divmod(int(time.monotonic() - self._began), 60)
+        minutes, seconds = divmod(int(time.monotonic() - self._started_at), 60)
         warn(f"[{minutes}:{seconds:02}] {address.host}: {text}")
 
 
@@ -82,7 +82,7 @@ def init(app: App, address: Address, request: Request, *, context: str, data_pat
     problems = [*checks.problems(facts, __version__, request.manager_ports)]
     if facts.member is not None and facts.member.role != "manager":
         problems.append(f"it is a {facts.member.role} of a cluster: run `pyswarm -H {address} leave` first")
-    _refuse([f"{address}: {problem}" for problem in problems])
+    _raise_for_problems([f"{address}: {problem}" for problem in problems])
     job = _Job(server, facts, "", ["start"])
     if facts.member is None:
         job = _Job(
@@ -209,7 +209,7 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
             which = "was removed from this" if facts.member.cluster_id == cluster.id else "is in another"
             found.append(f"it {which} cluster: run `pyswarm -H {address} leave` first")
         problems += [f"{address}: {problem}" for problem in found]
-    _refuse(problems)
+    _raise_for_problems(problems)
     needed = firewall.ports(request.manager_ports, cluster.data_path_port)
     _advise_on_firewalls(jobs, request, needed)
 
@@ -224,10 +224,10 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
     try:
         # Raft admits one new member at a time.
         _provision(
-            jobs, request, needed, progress, concurrency=1 if role == "manager" else MOST_AT_ONCE, done=added
+            jobs, request, needed, progress, concurrency=1 if role == "manager" else MAX_PARALLEL, done=added
         )
     finally:
-        _remember(app, logins)
+        _store_ssh_addresses(app, logins)
     app.run(lambda client: _check_paths(client, {*logins} - {node.id for node in cluster.nodes}, cluster))
 
 
@@ -257,7 +257,7 @@ async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None
             warn(f"warning: {finding.text}: {finding.remedy}")
 
 
-def _remember(app: App, logins: dict[str, str]) -> None:
+def _store_ssh_addresses(app: App, logins: dict[str, str]) -> None:
     """Store the nodes' SSH addresses in the context, so that it can fail over to those that are or become managers."""
     if logins and not app.host and not app.is_local:
         context = app.context or context_store.current()
@@ -285,7 +285,7 @@ def _probe(server: Server, request: Request, targets: Sequence[str]) -> Facts:
     return checks.parse(lines)
 
 
-def _refuse(problems: Sequence[str]) -> None:
+def _raise_for_problems(problems: Sequence[str]) -> None:
     if problems:
         raise Invalid(
             "nothing was changed, because these checks failed:" + "".join(f"\n  {each}" for each in problems)
@@ -305,7 +305,7 @@ def _provision(
     with tempfile.TemporaryDirectory() as scratch:
         wheels = payload.Wheels(Path(scratch))
         files = [
-            wheels.files_for(job.facts) if checks.needs_program(job.facts, __version__) else {}
+            wheels.files_for(job.facts) if checks.needs_install(job.facts, __version__) else {}
             for job in jobs
         ]
 

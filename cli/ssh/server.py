@@ -17,7 +17,7 @@ from pyswarm.errors import Fatal, PermissionDenied
 _SCRIPT = Path(__file__).with_name("server.sh")
 _LOAD = 'IFS= read -r -N "$1" script || exit; shift; eval "$script"; "$@"'
 """Reads the script from standard input, and leaves the rest of the input to the function that it calls."""
-_WHO = (
+_IDENTIFY_LOGIN = (
     'if [ "$(id -u)" = 0 ]; then way=root; elif ! command -v sudo > /dev/null; then way=none; '
     "elif sudo -k -n true 2> /dev/null; then way=sudo; else way=password; fi; "
     'echo; echo "$way $(id -un) $SSH_CONNECTION"'
@@ -90,7 +90,7 @@ def _feed(pipe: IO[bytes], *parts: bytes) -> None:
 def log_in(address: Address, ask_password: AskPassword) -> Server:
     """Connect, and find out how to become root. Raises PermissionDenied if the login cannot, and Unavailable if the
     connection fails."""
-    found = connection.run(address, ["sh", "-c", _WHO])
+    found = connection.run(address, ["sh", "-c", _IDENTIFY_LOGIN])
     words = (found.stdout.splitlines() or [""])[-1].split()
     if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):
         said = (found.stderr + found.stdout).strip()

@@ -79,7 +79,7 @@ class Tunnel:
             self._listener.close()
             self._listener = None
         while self._processes:
-            _end(self._processes.pop())
+            _terminate(self._processes.pop())
 
     def dial(self) -> socket.socket:
         """Return a new connection to a manager. Raises Unavailable with each manager's error."""
@@ -111,11 +111,11 @@ class Tunnel:
                 ours.sendall(source)
                 process = connection.start(address, command, theirs.fileno(), theirs.fileno())
             self._processes.append(process)
-            answer = _greeting(ours)
+            answer = _read_greeting(ours)
             if self._closed:
                 raise Unavailable("the connection was closed")
             if answer != relay.READY:
-                raise _refusal(address, answer, process)
+                raise _relay_error(address, answer, process)
         except BaseException:
             ours.close()
             raise
@@ -134,7 +134,7 @@ class Tunnel:
                         sending.join()
 
 
-def _greeting(opened: socket.socket) -> bytes:
+def _read_greeting(opened: socket.socket) -> bytes:
     """Return the relay's answer, or b"" if the session ended without one. Nothing after it is consumed."""
     line = b""
     with contextlib.suppress(ConnectionResetError):
@@ -148,7 +148,7 @@ def _greeting(opened: socket.socket) -> bytes:
     return b""
 
 
-def _refusal(address: Address, answer: bytes, process: subprocess.Popen[bytes]) -> Unavailable:
+def _relay_error(address: Address, answer: bytes, process: subprocess.Popen[bytes]) -> Unavailable:
     errors = process.communicate()[1].decode(errors="replace")
     if process.returncode == connection.SSH_FAILED:
         return connection.failure(address, errors)
@@ -173,6 +173,6 @@ def _copy(source: socket.socket, sink: socket.socket) -> None:
             each.shutdown(socket.SHUT_RDWR)
 
 
-def _end(process: subprocess.Popen[bytes]) -> None:
+def _terminate(process: subprocess.Popen[bytes]) -> None:
     with process:
         process.terminate()

@@ -14,7 +14,7 @@ import grpc
 from google.protobuf.message import Message
 
 from engine_api.buildkit import request
-from engine_api.buildkit.inputs import made
+from engine_api.buildkit.inputs import build_image
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import Session
@@ -25,9 +25,9 @@ from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.remote import node_client
 from pyswarm.validation.constraints import normal_architecture
 
-PATIENCE = 20.0
+SESSION_TIMEOUT = 20.0
 """Seconds that a build waits for its client to open the session that provides the files."""
-KEPT = 200
+MAX_BUILDS = 200
 """Number of builds remembered for clients that still ask about them."""
 _BUILD_ID = "buildkit-controlapi-buildid"
 
@@ -36,11 +36,11 @@ class Build:
     """The state of one build, shared by the calls that refer to it."""
 
     def __init__(self) -> None:
-        self.asked: asyncio.Future[pb.ControlSolveRequest] = asyncio.get_running_loop().create_future()
+        self.request: asyncio.Future[pb.ControlSolveRequest] = asyncio.get_running_loop().create_future()
         self.returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Completes when the client's frontend is done, with its error if it failed."""
         self.response: dict[str, str] = {}
-        self.told: asyncio.Queue[pb.StatusResponse | None] = asyncio.Queue()
+        self.statuses: asyncio.Queue[pb.StatusResponse | None] = asyncio.Queue()
 
     def finish(self, error: PyswarmError | None = None) -> None:
         if not self.returned.done():
@@ -49,7 +49,7 @@ class Build:
             else:
                 self.returned.set_exception(error)
                 self.returned.exception()  # mark the exception as retrieved: the client may be gone
-        self.told.put_nowait(None)
+        self.statuses.put_nowait(None)
 
 
 class Builder:
@@ -62,7 +62,7 @@ class Builder:
 
     def _build(self, ref: str) -> Build:
         if ref not in self._builds:
-            while len(self._builds) >= KEPT:
+            while len(self._builds) >= MAX_BUILDS:
                 del self._builds[next(iter(self._builds))]
             self._builds[ref] = Build()
         return self._builds[ref]
@@ -77,11 +77,11 @@ class Builder:
 
     async def solve(self, asked: pb.ControlSolveRequest, context: Any) -> pb.ControlSolveResponse:
         build = self._build(asked.ref)
-        if not build.asked.done():
-            build.asked.set_result(asked)
+        if not build.request.done():
+            build.request.set_result(asked)
         try:
             if asked.frontend:
-                await self._solved(build, asked.ref, asked.frontend, asked.frontend_attrs)
+                await self._run_build(build, asked.ref, asked.frontend, asked.frontend_attrs)
                 build.finish()
             await build.returned
         finally:
@@ -90,7 +90,7 @@ class Builder:
 
     async def status(self, asked: pb.StatusRequest, context: Any) -> AsyncGenerator[pb.StatusResponse]:
         build = self._build(asked.ref)
-        while (told := await build.told.get()) is not None:
+        while (told := await build.statuses.get()) is not None:
             yield told
 
     async def workers(self, asked: pb.Empty, context: Any) -> pb.ListWorkersResponse:
@@ -118,7 +118,7 @@ class Builder:
 
     async def bridge_solve(self, asked: pb.BridgeSolveRequest, context: Any) -> pb.BridgeSolveResponse:
         ref = _build_id(context)
-        await self._solved(self._build(ref), ref, asked.frontend, asked.frontend_opt)
+        await self._run_build(self._build(ref), ref, asked.frontend, asked.frontend_opt)
         return pb.BridgeSolveResponse(ref=ref)
 
     async def bridge_return(self, asked: pb.ReturnRequest, context: Any) -> pb.Empty:
@@ -128,25 +128,29 @@ class Builder:
 
     # ---------------------------------------------------------------------------------------- the build
 
-    async def _solved(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> None:
+    async def _run_build(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> None:
         if frontend != request.FRONTEND:
             raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a definition'}")
         steps = Steps(ref, self._backend.clock)
-        build.told.put_nowait(steps.begin("[internal] load the build's files"))
+        build.statuses.put_nowait(steps.begin("[internal] load the build's files"))
         try:
-            async with asyncio.timeout(PATIENCE):
-                asked = await asyncio.shield(build.asked)
+            async with asyncio.timeout(SESSION_TIMEOUT):
+                asked = await asyncio.shield(build.request)
                 session = await asyncio.shield(self.session(asked.session))
             wanted = request.arguments(options, asked.exporter, asked.exporter_attrs)
-            id = await made(
-                self._backend, session, options, wanted, lambda text: build.told.put_nowait(steps.line(text))
+            id = await build_image(
+                self._backend,
+                session,
+                options,
+                wanted,
+                lambda text: build.statuses.put_nowait(steps.line(text)),
             )
         except TimeoutError:
             raise Unavailable("the client did not open a session for its build") from None
         except PyswarmError as error:
-            build.told.put_nowait(steps.end(str(error)))
+            build.statuses.put_nowait(steps.end(str(error)))
             raise
-        build.told.put_nowait(steps.end())
+        build.statuses.put_nowait(steps.end())
         digest = f"sha256:{id}"
         build.response = {"containerimage.config.digest": digest, "containerimage.digest": digest}
 
@@ -191,14 +195,14 @@ def handlers(builder: Builder) -> list[Any]:
 
 
 def _unary(handler: Handler, asked: Any) -> Any:
-    async def answer(message: Any, context: Any) -> Message:
+    async def handle(message: Any, context: Any) -> Message:
         try:
             return await handler(message, context)
         except PyswarmError as error:
             await context.abort(grpc.StatusCode.UNKNOWN, str(error))
             raise
 
-    return grpc.unary_unary_rpc_method_handler(cast("Any", answer), asked.FromString, _bytes)
+    return grpc.unary_unary_rpc_method_handler(cast("Any", handle), asked.FromString, _bytes)
 
 
 def _stream(handler: Callable[[Any, Any], AsyncGenerator[Message]], asked: Any) -> Any:

@@ -25,7 +25,7 @@ Entries = AsyncGenerator[tuple[tarfile.TarInfo, bytes]]
 _LOCAL = "local:"
 
 
-async def made(
+async def build_image(
     backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: node_client.Say
 ) -> str:
     """Build an image from the client's files and return its id."""

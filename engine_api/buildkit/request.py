@@ -1,4 +1,4 @@
-"""Converts a BuildKit client's build options to a node's build request. Pure."""
+"""Converts a BuildKit client's build options to a node's build request. Does no I/O."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
         raise Invalid(f"{options['requestid']} is not supported: this builder can only build images")
     if "," in options.get("platform", ""):
         raise Invalid("multi-platform builds are not supported: build each platform separately")
-    contexts = dict(_named(options, "context:"))
+    contexts = dict(_with_prefix(options, "context:"))
     if others := sorted(name for name, place in contexts.items() if place.startswith(("input:", "oci-"))):
         raise Invalid(
             f"build context {others[0]}: only directories, images and URLs are supported as additional contexts"
@@ -34,8 +34,8 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
     return BuildImage(
         context="-",
         tags=tuple(tagged(name) for name in exported.get("name", "").split(",") if name),
-        args=dict(_named(options, "build-arg:")),
-        labels=dict(_named(options, "label:")),
+        args=dict(_with_prefix(options, "build-arg:")),
+        labels=dict(_with_prefix(options, "label:")),
         target=options.get("target", ""),
         no_cache="no-cache" in options,
         pull=options.get("image-resolve-mode") == "pull",
@@ -49,7 +49,7 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
     )
 
 
-def _named(options: Mapping[str, str], prefix: str) -> Iterable[tuple[str, str]]:
+def _with_prefix(options: Mapping[str, str], prefix: str) -> Iterable[tuple[str, str]]:
     return ((name.removeprefix(prefix), value) for name, value in options.items() if name.startswith(prefix))
 
 

@@ -13,9 +13,9 @@ from aiohttp import web
 
 from engine_api.buildkit.control import Builder, handlers
 from engine_api.buildkit.session import Session
-from engine_api.buildkit.tunnel import Hijacked, calling
+from engine_api.buildkit.tunnel import Hijacked, open_channel
 from engine_api.http.request import Backend, Call, Route
-from engine_api.http.streams import take_over
+from engine_api.http.streams import hijack
 from pyswarm.errors import Invalid
 
 SESSION = "X-Docker-Expose-Session-Uuid"
@@ -55,25 +55,25 @@ class Server:
 KEY = web.AppKey("buildkit", Server)
 
 
-async def living(app: web.Application) -> AsyncGenerator[None]:
+async def cleanup_context(app: web.Application) -> AsyncGenerator[None]:
     """Stop the server when the application shuts down."""
     yield
     await app[KEY].close()
 
 
-def _taken(call: Call) -> Hijacked:
+def _upgrade_connection(call: Call) -> Hijacked:
     """Take over the connection and confirm the protocol upgrade to the client."""
     if call.request.headers.get("Upgrade", "").lower() != "h2c":
         raise Invalid(f"{call.request.path} requires a connection upgrade to h2c")
-    reader, writer = take_over(call.request)
+    reader, writer = hijack(call.request)
     writer.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
     return Hijacked(reader, writer)
 
 
 async def serve(call: Call) -> web.StreamResponse:
-    await call.need_administrator("build images")
+    await call.require_admin("build images")
     path = await call.request.app[KEY].socket()
-    connection = _taken(call)
+    connection = _upgrade_connection(call)
     try:
         await connection.join(*await asyncio.open_unix_connection(path))
     finally:
@@ -81,25 +81,25 @@ async def serve(call: Call) -> web.StreamResponse:
     return answer
 
 
-async def attend(call: Call) -> web.StreamResponse:
+async def serve_session(call: Call) -> web.StreamResponse:
     """Serve a session, through which the client provides files, logins and secrets until it disconnects."""
-    await call.need_administrator("build images")
+    await call.require_admin("build images")
     id = call.request.headers.get(SESSION, "")
     if not id:
         raise Invalid(f"the session has no id: set the header {SESSION}")
     server = call.request.app[KEY]
     builder = server.builder
-    connection = _taken(call)
+    connection = _upgrade_connection(call)
     try:
-        async with calling(connection, server.run) as channel:
+        async with open_channel(connection, server.run) as channel:
             waiting = builder.session(id)
             if not waiting.done():
                 waiting.set_result(Session(channel))
-            await connection.ended()
+            await connection.wait_closed()
     finally:
         builder.sessions.pop(id, None)
         answer = connection.close()
     return answer
 
 
-ROUTES = (Route("POST", "/grpc", serve), Route("POST", "/session", attend))
+ROUTES = (Route("POST", "/grpc", serve), Route("POST", "/session", serve_session))

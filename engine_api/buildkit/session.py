@@ -24,7 +24,7 @@ from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.references import serving_host
 
 T = TypeVar("T")
-_AHEAD = 16 * 1024 * 1024
+_READ_AHEAD = 16 * 1024 * 1024
 """Maximum bytes of file data requested ahead of what has been received."""
 _GO_DIRECTORY, _GO_LINK = 1 << 31, 1 << 27
 _GO_SPECIAL = (1 << 26) | (1 << 25) | (1 << 24)
@@ -41,14 +41,14 @@ class Session:
     async def login(self, registry: str) -> tuple[str, str]:
         """Return the user name and password for a registry's domain, or ("", "") if the client has none."""
         host = serving_host(registry)
-        answer = await self._ask(
+        answer = await self._unary_call(
             "/moby.filesync.v1.Auth/Credentials", pb.CredentialsRequest(host=host), pb.CredentialsResponse
         )
         return (answer.username, answer.secret) if answer is not None else ("", "")
 
     async def secret(self, id: str) -> bytes | None:
         """Return a secret, or None if the client has none with that id."""
-        answer = await self._ask(
+        answer = await self._unary_call(
             "/moby.buildkit.secrets.v1.Secrets/GetSecret", pb.GetSecretRequest(id=id), pb.GetSecretResponse
         )
         return answer.data if answer is not None else None
@@ -56,7 +56,9 @@ class Session:
     async def has_agent(self, id: str) -> bool:
         """Return whether the client offers an SSH agent with that id."""
         return (
-            await self._ask("/moby.sshforward.v1.SSH/CheckAgent", pb.CheckAgentRequest(id=id), pb.Empty)
+            await self._unary_call(
+                "/moby.sshforward.v1.SSH/CheckAgent", pb.CheckAgentRequest(id=id), pb.Empty
+            )
             is not None
         )
 
@@ -66,17 +68,17 @@ class Session:
             "/moby.sshforward.v1.SSH/ForwardAgent", pb.Bytes.SerializeToString, pb.Bytes.FromString
         )(None, metadata=(("buildkit.ssh.id", id),))
 
-        async def questions() -> None:
+        async def forward_requests() -> None:
             while data := await reader.read(io.DEFAULT_BUFFER_SIZE):
                 await call.write(pb.Bytes(data=data))
 
-        async def answers() -> None:
+        async def forward_responses() -> None:
             while isinstance(piece := await call.read(), pb.Bytes):
                 writer.write(piece.data)
                 await writer.drain()
 
         try:
-            await first_result(questions(), answers())
+            await first_result(forward_requests(), forward_responses())
         except (ConnectionError, asyncio.InvalidStateError, grpc.aio.AioRpcError):
             pass  # the build step sees its connection closed
         finally:
@@ -96,7 +98,7 @@ class Session:
         finally:
             call.cancel()
 
-    async def _ask(self, method: str, request: Any, response: Any) -> Any:
+    async def _unary_call(self, method: str, request: Any, response: Any) -> Any:
         """Make a unary call and return the response, or None if the client does not offer the method or has no
         result."""
         call = self._channel.unary_unary(method, type(request).SerializeToString, response.FromString)
@@ -192,7 +194,7 @@ class _Transfer:
             files.append(listed)
         asked = coming = 0
         for place, (number, found) in enumerate(files):
-            while asked < len(files) and (asked <= place or coming < _AHEAD):
+            while asked < len(files) and (asked <= place or coming < _READ_AHEAD):
                 ahead, wanted = files[asked]
                 if _has_data(wanted):
                     await self._call.write(pb.Packet(type=pb.Packet.REQ, id=ahead))

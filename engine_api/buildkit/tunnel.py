@@ -14,7 +14,7 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from engine_api.http.streams import Taken
+from engine_api.http.streams import HijackedResponse
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Unavailable
 
@@ -29,28 +29,30 @@ class Hijacked:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
-        self._over = asyncio.Event()
+        self._closed = asyncio.Event()
 
-    async def ended(self) -> None:
+    async def wait_closed(self) -> None:
         """Wait until either side has closed the connection."""
-        await self._over.wait()
+        await self._closed.wait()
 
     async def join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Copy data in both directions until either side closes."""
         try:
-            async with run_concurrently(_pour(self._reader, writer), _pour(reader, self._writer)) as ways:
+            async with run_concurrently(
+                _copy_stream(self._reader, writer), _copy_stream(reader, self._writer)
+            ) as ways:
                 await until_first(*ways)
         finally:
-            self._over.set()
+            self._closed.set()
             writer.close()
 
-    def close(self) -> Taken:
+    def close(self) -> HijackedResponse:
         """Close the connection and return the response for the handler to return."""
         self._writer.close()
-        return Taken()
+        return HijackedResponse()
 
 
-async def _pour(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(ConnectionError):
         while data := await reader.read(CHUNK):
             writer.write(data)
@@ -58,7 +60,7 @@ async def _pour(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 @asynccontextmanager
-async def calling(connection: Hijacked, run: Path) -> AsyncGenerator[grpc.aio.Channel]:
+async def open_channel(connection: Hijacked, run: Path) -> AsyncGenerator[grpc.aio.Channel]:
     """Open a channel to the gRPC server that the client runs on its connection. `run` is the directory for our
     socket."""
     with tempfile.TemporaryDirectory(dir=run, prefix="grpc-") as directory:

@@ -33,17 +33,17 @@ async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bo
     """Respond with a tar archive of a container's files, which the agent writes to a dedicated socket. Returns False,
     without responding, if the agent did not connect (older agents only support messages). A failure before the first
     byte is a normal error response."""
-    async with _meeting(call, asked) as (connection, answer):
+    async with _agent_connection(call, asked) as (connection, answer):
         if connection is None:
             return False
-        await _send_on(call, response, connection)
+        await _forward_download(call, response, connection)
         await answer
     await response.prepare(call.request)
     await response.write_eof()
     return True
 
 
-async def _send_on(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
+async def _forward_download(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
     loop = asyncio.get_running_loop()
     client = call.request.get_extra_info("socket")
     if client is not None and client.family == socket.AF_UNIX:  # TCP buffers grow automatically
@@ -56,10 +56,10 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
 async def write(call: Call, asked: WriteFiles) -> bool:
     """Unpack the request body into a container, passing it to the agent over a dedicated socket. Returns False, without
     reading the body, if the agent did not connect (see `read`)."""
-    async with _meeting(call, asked) as (connection, answer):
+    async with _agent_connection(call, asked) as (connection, answer):
         if connection is None:
             return False
-        with raw_body.lent(call.request) as chunked:
+        with raw_body.lend_socket(call.request) as chunked:
             async with run_concurrently(_feed(call, connection, chunked)):
                 await answer
     return True
@@ -67,8 +67,8 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
     """Give the uploaded archive to the agent's archive helper, either by sending the body or by passing it the client's
-    socket (see `node_agent.archive.streams.handed_over`). The latter is faster, because forwarding a body takes as long
-    as unpacking it."""
+    socket (see `node_agent.archive.streams.receive_archive`). The latter is faster, because forwarding a body takes as
+    long as unpacking it."""
     loop = asyncio.get_running_loop()
     with suppress(ConnectionError):  # the helper gave up, and the agent reports why
         try:
@@ -83,20 +83,20 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
 
 
 @asynccontextmanager
-async def _meeting(
+async def _agent_connection(
     call: Call, asked: ReadFiles | WriteFiles
 ) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
     """Ask the agent to connect to a new Unix socket for an archive transfer. Yields the agent's connection (None if it
     replied without connecting) and its pending reply."""
     async with _listening(call.backend.config.run) as (name, listening):
         question = node_client.ask(call.client, replace(asked, socket=name))
-        async with run_concurrently(question, _accepted(listening)) as (answer, coming):
+        async with run_concurrently(question, _accept(listening)) as (answer, coming):
             await until_first(answer, coming)
             with coming.result() if coming.done() else nullcontext() as connection:
                 yield connection, answer
 
 
-async def _accepted(listening: socket.socket) -> socket.socket:
+async def _accept(listening: socket.socket) -> socket.socket:
     connection, _ = await asyncio.get_running_loop().sock_accept(listening)
     for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
         connection.setsockopt(socket.SOL_SOCKET, option, BUFFER)

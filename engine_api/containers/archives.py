@@ -12,7 +12,7 @@ from aiohttp import web
 from engine_api.containers import archive_socket
 from engine_api.containers.logs_stats import find, image_of, live
 from engine_api.containers.view import Container
-from engine_api.events.local_events import in_container
+from engine_api.events.local_events import publish_container_event
 from engine_api.http.progress import body, sent
 from engine_api.http.request import Call, Route, done
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
@@ -29,7 +29,7 @@ def _path(call: Call) -> str:
     return path
 
 
-def reached(container: Container) -> Container:
+def accessible_container(container: Container) -> Container:
     """Return the container if its files are accessible, that is, if it is running or standalone. Raises Conflict."""
     if container.service is None:
         live(container)
@@ -37,7 +37,7 @@ def reached(container: Container) -> Container:
 
 
 @contextmanager
-def _named(call: Call) -> Generator[None]:
+def _docker_not_found(call: Call) -> Generator[None]:
     """Report a missing file in Docker's wording, which its clients match on."""
     try:
         yield
@@ -49,30 +49,30 @@ def _named(call: Call) -> Generator[None]:
 
 async def _stat(call: Call, container: Container) -> dict[str, str]:
     """Return the header that describes the path. Raises NotFound."""
-    with _named(call):
+    with _docker_not_found(call):
         asked = StatFile(**container.reference(), path=_path(call))
         found = await node_client.ask(call.client, asked, node=container.node)
     return {STAT: base64.b64encode(json.dumps(found).encode()).decode()}
 
 
 async def stat(call: Call) -> web.Response:
-    container = reached(await find(call.client, call.part("id")))
+    container = accessible_container(await find(call.client, call.part("id")))
     return web.Response(headers=await _stat(call, container))
 
 
 async def get(call: Call) -> web.StreamResponse:
-    container = reached(await find(call.client, call.part("id")))
+    container = accessible_container(await find(call.client, call.part("id")))
     headers = {**await _stat(call, container), "Content-Type": "application/x-tar"}
-    in_container(call, container, "archive-path")
+    publish_container_event(call, container, "archive-path")
     asked = ReadFiles(**container.reference(), path=_path(call))
     return await _read(call, web.StreamResponse(headers=headers), asked, container)
 
 
 async def export(call: Call) -> web.StreamResponse:
     """Export a container's file system, without its volumes."""
-    container = reached(await find(call.client, call.part("id")))
+    container = accessible_container(await find(call.client, call.part("id")))
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
-    in_container(call, container, "export")
+    publish_container_event(call, container, "export")
     asked = ReadFiles(**container.reference(), path="/", bare=True)
     return await _read(call, response, asked, container)
 
@@ -100,16 +100,16 @@ async def _user(call: Call, container: Container) -> str:
 async def put(call: Call) -> web.Response:
     """Extract an archive. As in dockerd, the files keep the archive's owners, unless `copyUIDGID` gives them to the
     container's user."""
-    container = reached(await find(call.client, call.part("id")))
+    container = accessible_container(await find(call.client, call.part("id")))
     any_kind = _is_here(call, container) and not call.flag(
         "noOverwriteDirNonDir"
     )  # agents on other nodes may be older
     owner = await _user(call, container) if call.flag("copyUIDGID") else ""
     asked = WriteFiles(**container.reference(), path=_path(call), keep=True, owner=owner, any_kind=any_kind)
-    with _named(call):
+    with _docker_not_found(call):
         if not _is_here(call, container) or not await archive_socket.write(call, asked):
             await node_client.ask(call.client, asked, node=container.node, data=body(call))
-    in_container(call, container, "extract-to-dir")
+    publish_container_event(call, container, "extract-to-dir")
     return done()
 
 

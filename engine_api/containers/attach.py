@@ -13,7 +13,7 @@ from aiohttp import web
 from engine_api.containers.logs_stats import find, followed, live
 from engine_api.containers.view import Container
 from engine_api.containers.watch import changes, follows
-from engine_api.events.local_events import in_container
+from engine_api.events.local_events import publish_container_event
 from engine_api.http.request import Call, Route, done
 from engine_api.http.streams import Connection, Socket
 from pyswarm.api import ExecStart, LogsRequest
@@ -47,7 +47,7 @@ class Attached:
         if not mine:
             del self._sessions[container]
 
-    def at(self, container: str) -> list[Session]:
+    def sessions_of(self, container: str) -> list[Session]:
         return self._sessions.get(container, [])
 
 
@@ -87,7 +87,7 @@ async def _attachable(call: Call) -> Container:
 async def _join(call: Call, container: Container, peer: TerminalUser, *, stream: bool) -> None:
     if call.flag("logs"):
         await _replay_logs(call.client, container, peer)
-    in_container(call, container, "attach")
+    publish_container_event(call, container, "attach")
     if not stream:
         return
     spec, session = container.spec.container, Session()
@@ -102,22 +102,24 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
             wish = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
             with suppress(PyswarmError):  # it exited before we could attach: `start` and `wait` report how
                 try:
-                    await _talk(session.talk(call.client, wish, counting, keys), counting, spec)
+                    await _run_session(session.talk(call.client, wish, counting, keys), counting, spec)
                 except Unavailable:
                     await _resume_from_logs(call.client, container, counting, since)
                 if keys is not None and keys.complete:
-                    in_container(call, container, "detach")
+                    publish_container_event(call, container, "detach")
     finally:
         attached.remove(container.id, session)
 
 
-async def _talk(talking: Coroutine[None, None, int], counting: CountingClient, spec: ContainerSpec) -> None:
+async def _run_session(
+    talking: Coroutine[None, None, int], counting: CountingClient, spec: ContainerSpec
+) -> None:
     """Run an attach session until the process exits. If the container's stdin stays open, a client can also detach by
     closing its own stdin, as in `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
         await talking
         return
-    async with run_concurrently(talking, counting.silent.wait()) as (talk, silent):
+    async with run_concurrently(talking, counting.input_ended.wait()) as (talk, silent):
         await until_first(talk, silent)
         await until_first(talk, timeout=DISCONNECT_GRACE)
         if talk.done():
@@ -130,7 +132,7 @@ class CountingClient:
     def __init__(self, peer: TerminalUser) -> None:
         self._peer = peer
         self.sent: Counter[str] = Counter()
-        self.silent = asyncio.Event()
+        self.input_ended = asyncio.Event()
         """Set when the client's input has ended."""
 
     async def write(self, stream: str, data: bytes) -> None:
@@ -141,7 +143,7 @@ class CountingClient:
         """Read the client's input (see `TerminalUser`)."""
         data = await self._peer.read()
         if not data:
-            self.silent.set()
+            self.input_ended.set()
         return data
 
 
@@ -187,13 +189,15 @@ async def _wait_for_start(client: Client, container: Container) -> Task | None:
 
 async def resize(call: Call) -> web.Response:
     container, size = await find(call.client, call.part("id")), call.size()
-    if not call.request.app[KEY].at(container.id):  # a waiting client's session remembers the size itself
+    if not call.request.app[KEY].sessions_of(
+        container.id
+    ):  # a waiting client's session remembers the size itself
         asked = Resize(task=live(container).id, rows=size[0], cols=size[1])
         with suppress(Invalid, NotFound):  # the agent is older, or the container has exited
             await node_client.ask(call.client, asked, node=container.node)
-    for session in call.request.app[KEY].at(container.id):
+    for session in call.request.app[KEY].sessions_of(container.id):
         await session.resize(*size)
-    in_container(call, container, "resize", height=call.text("h"), width=call.text("w"))
+    publish_container_event(call, container, "resize", height=call.text("h"), width=call.text("w"))
     return done()
 
 

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from engine_api.containers import host_config, view
-from engine_api.containers.archives import reached
+from engine_api.containers.archives import accessible_container
 from engine_api.containers.logs_stats import find, image_of
-from engine_api.events.local_events import in_container, to_image
-from engine_api.http.request import Call, Route, answer
+from engine_api.events.local_events import publish_container_event, publish_image_event
+from engine_api.http.request import Call, Route, json_response
 from engine_api.routes.registry import tagged
 from engine_api.structs.fields import Json, as_int, as_labels, as_object, as_texts
 from pyswarm.api.node_commands import Commit
@@ -25,7 +25,7 @@ _HEALTH_TIMES = {"Interval": "interval", "Timeout": "timeout", "StartPeriod": "s
 
 async def commit(call: Call) -> web.Response:
     """Commit a container. The image is created on the container's node."""
-    container = reached(await find(call.client, call.text("container")))
+    container = accessible_container(await find(call.client, call.text("container")))
     asked = as_object(await call.body(), "body")
     image = await image_of(call.client, container)
     own, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
@@ -45,10 +45,10 @@ async def commit(call: Call) -> web.Response:
     )
     made = await node_client.ask(call.client, question, node=container.node)
     id = f"sha256:{made['id']}"
-    to_image(call, "create", id)
+    publish_image_event(call, "create", id)
     named = {"comment": call.text("comment"), "imageID": id, "imageRef": familiar(name)}
-    in_container(call, container, "commit", **named)
-    return answer({"Id": id}, 201)
+    publish_container_event(call, container, "commit", **named)
+    return json_response({"Id": id}, 201)
 
 
 def _merged(config: Json, asked: Json) -> Json:

@@ -11,11 +11,11 @@ from dataclasses import replace
 from aiohttp import web
 
 from engine_api.containers import extra_fields, free_ports, host_config, naming, validation, view
-from engine_api.containers.lifecycle import discard_if_over
+from engine_api.containers.lifecycle import remove_if_exited
 from engine_api.containers.logs_stats import find, no_image
 from engine_api.containers.view import Container
 from engine_api.events.local_events import publish
-from engine_api.http.request import Call, Route, answer
+from engine_api.http.request import Call, Route, json_response
 from engine_api.structs import platforms
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm.api.node_commands import InspectImage, MakeVolume
@@ -39,7 +39,7 @@ async def create(call: Call) -> web.Response:
     node = call.backend.config.node_id
     name = call.text("name").removeprefix("/") or random_name(RandomIds())
     naming.check(name)
-    host = free_ports.settled(as_object(body.get("HostConfig"), "HostConfig"))
+    host = free_ports.with_free_ports(as_object(body.get("HostConfig"), "HostConfig"))
     validation.check(body, host)
     own = known.get("Config") or {}
     spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, own)
@@ -50,25 +50,25 @@ async def create(call: Call) -> web.Response:
         validation.processors(share, math.ceil(whole / 1e9) or share)
     spec = _with_own_volumes(await _with_log_driver(call.client, spec))
     try:
-        spec = await _joined(call.client, spec)
+        spec = await _resolve_references(call.client, spec)
         shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
         spec = replace(spec, asked=extra_fields.leftover(body, shown))
-        async with naming.taking(call.client, name):
-            id = await _recorded(call.client, spec)
+        async with naming.docker_name_conflict(call.client, name):
+            id = await _create_record(call.client, spec)
     except NotFound as error:
         raise Invalid(str(error)) from None  # on any 404, the Docker client would try to pull the image
     await _make_volumes(call, spec)
-    return answer({"Id": id, "Warnings": validation.warnings(host)}, 201)
+    return json_response({"Id": id, "Warnings": validation.warnings(host)}, 201)
 
 
-async def _recorded(client: Client, spec: ServiceSpec) -> str:
+async def _create_record(client: Client, spec: ServiceSpec) -> str:
     """Create the container's record and return its id. An exited auto-remove container of the same name is removed
     first. Raises Conflict."""
     try:
         return (await client.create(spec, resolve_image="never")).id
     except Conflict:
         with suppress(NotFound):
-            await discard_if_over(client, await find(client, spec.name))
+            await remove_if_exited(client, await find(client, spec.name))
         return (await client.create(spec, resolve_image="never")).id
 
 
@@ -124,7 +124,7 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
     return with_container(spec, mounts=mounts)
 
 
-async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
+async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
     """Resolve references to other containers (shared network namespace, volumes-from and links) to the form that nodes
     expect. Raises NotFound."""
     container = spec.task.container

@@ -13,8 +13,8 @@ from aiohttp import web
 
 from engine_api.containers.logs_stats import find, live
 from engine_api.containers.view import Container
-from engine_api.events.local_events import in_container
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.events.local_events import publish_container_event
+from engine_api.http.request import Call, Route, done, json_response
 from engine_api.http.streams import Connection
 from engine_api.structs.fields import as_bool, as_int, as_list, as_object, as_text, as_texts
 from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
@@ -29,7 +29,7 @@ from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 from pyswarm.remote.terminal_session import Session
 from pyswarm.status.container_state import not_started
 
-KEPT = 1_000
+MAX_EXECS = 1_000
 """Number of exec instances remembered, with their exit codes."""
 NOT_STARTED = 126
 """Exit code of a command that its node refused to start."""
@@ -59,14 +59,14 @@ class Execs:
 
     def __init__(self) -> None:
         self._detached = Background()
-        self._known: OrderedDict[str, Exec] = OrderedDict()
+        self._execs: OrderedDict[str, Exec] = OrderedDict()
         self._ids = RandomIds()
 
     def add(self, container: Container, start: ExecStart, keys: str, streams: Sequence[str]) -> Exec:
         made = Exec(self._ids.new_id(), container, start, keys, streams)
-        self._known[made.id] = made
-        while len(self._known) > KEPT:
-            self._known.popitem(last=False)
+        self._execs[made.id] = made
+        while len(self._execs) > MAX_EXECS:
+            self._execs.popitem(last=False)
         return made
 
     async def detach(self, call: Call, asked: Exec) -> None:
@@ -80,14 +80,14 @@ class Execs:
         if work.done():
             work.result()
 
-    def unended(self, id: str) -> list[str]:
+    def active_ids(self, id: str) -> list[str]:
         """Return the ids of the container's exec instances that have not exited."""
         return [
-            each.id for each in self._known.values() if each.container.id == id and each.exit_code is None
+            each.id for each in self._execs.values() if each.container.id == id and each.exit_code is None
         ]
 
     def get(self, id: str) -> Exec:
-        found = self._known.get(id)
+        found = self._execs.get(id)
         if found is None:
             raise NotFound(f"No such exec instance: {id}")
         return found
@@ -124,8 +124,8 @@ async def create(call: Call) -> web.Response:
     Keys(keys or DETACH_KEYS)
     streams = [name for name, key in _ATTACHED.items() if as_bool(body.get(key), key)]
     made = call.request.app[KEY].add(container, start, keys, streams)
-    in_container(call, container, f"exec_create: {_event_command(argv)}", execID=made.id)
-    return answer({"Id": made.id}, 201)
+    publish_container_event(call, container, f"exec_create: {_event_command(argv)}", execID=made.id)
+    return json_response({"Id": made.id}, 201)
 
 
 async def _user_problem(client: Client, task: Task, user: str) -> str:
@@ -158,7 +158,9 @@ async def start(call: Call) -> web.StreamResponse:
         await second.write("stdout", f"{text}\r\n".encode())
         return second.close()
     live(await find(call.client, asked.container.id))
-    in_container(call, asked.container, f"exec_start: {_event_command(asked.start.argv)}", execID=asked.id)
+    publish_container_event(
+        call, asked.container, f"exec_start: {_event_command(asked.start.argv)}", execID=asked.id
+    )
     if all(size := _size(body.get("ConsoleSize"))):
         await asked.session.resize(*size)
     if as_bool(body.get("Detach"), "Detach"):
@@ -171,7 +173,7 @@ async def start(call: Call) -> web.StreamResponse:
     try:
         asked.exit_code = await asked.session.talk(call.client, asked.start, connection, keys)
         if keys is not None and keys.complete:
-            in_container(call, asked.container, "exec_detach", execID=asked.id)
+            publish_container_event(call, asked.container, "exec_detach", execID=asked.id)
     except PyswarmError as error:  # the status has already been sent
         asked.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
         await asyncio.sleep(AFTER_THE_HEAD)
@@ -179,7 +181,9 @@ async def start(call: Call) -> web.StreamResponse:
     finally:
         asked.running = False
         asked.exit_code = 137 if asked.exit_code is None else asked.exit_code
-        in_container(call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code))
+        publish_container_event(
+            call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code)
+        )
     return connection.close()
 
 
@@ -204,7 +208,9 @@ async def _run_detached(call: Call, asked: Exec, begun: asyncio.Event) -> None:
     finally:
         asked.running = False
         if asked.exit_code is not None:
-            in_container(call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code))
+            publish_container_event(
+                call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code)
+            )
 
 
 async def resize(call: Call) -> web.Response:
@@ -217,10 +223,10 @@ async def resize(call: Call) -> web.Response:
 
 async def inspect(call: Call) -> web.Response:
     asked = call.request.app[KEY].get(call.part("id"))
-    return answer(_shown(asked))
+    return json_response(_exec_json(asked))
 
 
-def _shown(asked: Exec) -> dict[str, Any]:
+def _exec_json(asked: Exec) -> dict[str, Any]:
     start = asked.start
     return {
         "ID": asked.id,

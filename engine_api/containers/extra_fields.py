@@ -1,4 +1,4 @@
-"""Stores the parts of a create request that a container's spec cannot express. Pure.
+"""Stores the parts of a create request that a container's spec cannot express. Does no I/O.
 
 `inspect` must return what was passed to `create`, even where the spec does not keep it: which port was exposed, whether
 the restart policy was `always` or `unless-stopped`, how a tmpfs was written. Nothing is stored if the spec already

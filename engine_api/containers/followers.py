@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from engine_api.http.request import Call
 
-HELD = 16 << 20
+BUFFER_SIZE = 16 << 20
 """The number of log bytes buffered for a client that follows a log but is not reading yet."""
 REMOVAL_WAIT = 10.0
 """The maximum number of seconds that a container's removal waits for clients that follow its log."""
@@ -24,7 +24,7 @@ container's id."""
 @contextmanager
 def following(call: Call, id: str) -> Generator[None]:
     if call.request.transport is not None:
-        call.request.transport.set_write_buffer_limits(HELD)
+        call.request.transport.set_write_buffer_limits(BUFFER_SIZE)
     over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
     _FOLLOWERS[over] = id
     try:

@@ -13,18 +13,18 @@ from pyswarm.errors import Conflict, Invalid
 _KINDS = {"udp": socket.SOCK_DGRAM}
 
 
-def settled(host: Json) -> Json:
+def with_free_ports(host: Json) -> Json:
     """Return the HostConfig with each host port range replaced by one free port. Raises Invalid, or Conflict if all are
     in use."""
     bindings = as_object(host.get("PortBindings"), "HostConfig.PortBindings")
     if not any("-" in str(items) for items in bindings.values()):
         return host
     taken: set[tuple[str, int]] = set()
-    found = {name: _one_each(name, items, taken) for name, items in bindings.items()}
+    found = {name: _pick_ports(name, items, taken) for name, items in bindings.items()}
     return {**host, "PortBindings": found}
 
 
-def _one_each(name: str, items: object, taken: set[tuple[str, int]]) -> list[Mapping[str, Any]]:
+def _pick_ports(name: str, items: object, taken: set[tuple[str, int]]) -> list[Mapping[str, Any]]:
     where = f"HostConfig.PortBindings.{name}"
     protocol = name.partition("/")[2] or "tcp"
     found: list[Mapping[str, Any]] = []

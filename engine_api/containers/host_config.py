@@ -1,4 +1,4 @@
-"""Converts between a `docker run` request and the spec of a single-task service. Pure.
+"""Converts between a `docker run` request and the spec of a single-task service. Does no I/O.
 
 A standalone container is such a service (`ServiceSpec.standalone`). It runs on the node that the client is connected
 to, publishes its ports there, and restarts only as its restart policy specifies. Supported fields of the body are
@@ -88,12 +88,12 @@ _PATHS = (
     ("ReadonlyPaths", "readonly-paths", system_paths.READ_ONLY),
 )
 """For masked and read-only paths: the HostConfig field, the security option, and the default paths."""
-_BARE = "systempaths=unconfined"
-_FOR_EVER = 10 * 365 * 86400.0
-_USUAL = ("", "default", "bridge")
+_UNCONFINED_PATHS = "systempaths=unconfined"
+_FOREVER = 10 * 365 * 86400.0
+_DEFAULT_MODES = ("", "default", "bridge")
 """Network modes that mean the default network."""
 DEFAULT_NETWORK = "bridge"
-_NO_NETWORK = (*_USUAL, *OWN_NETWORKS)
+_NO_NETWORK = (*_DEFAULT_MODES, *OWN_NETWORKS)
 _BIND_OPTIONS = frozenset(("ro", "rw", "z", "Z", "nocopy", "consistent", "cached", "delegated"))
 _PROPAGATION = frozenset(("shared", "slave", "private", "rshared", "rslave", "rprivate"))
 
@@ -113,7 +113,7 @@ def service_spec(name: str, body: object, node_id: str, image: Json) -> ServiceS
         standalone="remove" if as_bool(host.get("AutoRemove"), "HostConfig.AutoRemove") else "keep",
         stopped=True,
         task=TaskSpec(
-            container=_container(config, host, image, "" if named or mode in _USUAL else mode),
+            container=_container(config, host, image, "" if named or mode in _DEFAULT_MODES else mode),
             resources=_resources(host),
             restart=_restart(host.get("RestartPolicy")),
             placement=Placement(constraints=(f"node.id=={node_id}",)),
@@ -139,8 +139,8 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
         image=text("Image"),
         pull_policy="never" if text("Image").startswith("sha256:") else "",
         labels=as_labels(config.get("Labels"), "Labels"),
-        command=_words(config, "Entrypoint"),
-        args=_words(config, "Cmd"),
+        command=_command_arguments(config, "Entrypoint"),
+        args=_command_arguments(config, "Cmd"),
         hostname=text("Hostname"),
         domainname=text("Domainname"),
         env=as_texts(config.get("Env"), "Env"),
@@ -167,7 +167,7 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
 
 def _stop_grace_period(seconds: int) -> float:
     """Convert a stop timeout to a grace period. A negative number waits forever."""
-    return float(seconds) if seconds >= 0 else _FOR_EVER
+    return float(seconds) if seconds >= 0 else _FOREVER
 
 
 def _endpoints(config: Json) -> Json:
@@ -192,7 +192,7 @@ def _healthcheck(config: Json) -> Healthcheck | None:
     return check
 
 
-def _words(config: Json, name: str) -> tuple[str, ...] | None:
+def _command_arguments(config: Json, name: str) -> tuple[str, ...] | None:
     """Parse Entrypoint or Cmd. None, or an empty Cmd, means the image's value; an empty Entrypoint clears the
     image's."""
     value = config.get(name)
@@ -219,13 +219,13 @@ def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
         else:
             kept.append(option)
     if host.get("MaskedPaths") == [] and host.get("ReadonlyPaths") == []:
-        kept.append(_BARE)
+        kept.append(_UNCONFINED_PATHS)
     else:
-        kept += _own_paths(host)
+        kept += _path_security_options(host)
     return no_new, tuple(kept)
 
 
-def _own_paths(host: Json) -> Iterator[str]:
+def _path_security_options(host: Json) -> Iterator[str]:
     """Yield security options for masked and read-only paths that differ from the defaults."""
     for name, option, usual in _PATHS:
         paths = as_texts(host.get(name), f"HostConfig.{name}")
@@ -248,16 +248,16 @@ def _device_request(value: object, where: str) -> DeviceRequest:
 
 
 def _resources(host: Json) -> ResourceRequirements:
-    def whole(name: str) -> int:
+    def integer(name: str) -> int:
         return as_int(host.get(name), f"HostConfig.{name}")
 
-    memory, swap, swappiness = whole("Memory"), whole("MemorySwap"), host.get("MemorySwappiness")
+    memory, swap, swappiness = integer("Memory"), integer("MemorySwap"), host.get("MemorySwappiness")
     rates = {attribute: _rates(host, name, amount) for attribute, name, amount in _RATES}
     return ResourceRequirements(
-        limits=Resources(nano_cpus=whole("NanoCpus"), memory=memory, pids=max(0, whole("PidsLimit"))),
+        limits=Resources(nano_cpus=integer("NanoCpus"), memory=memory, pids=max(0, integer("PidsLimit"))),
         # The Engine API counts memory and swap together. -1 means unlimited, there and here.
         swap=None if not swap else -1 if swap < 0 else max(0, swap - memory),
-        swappiness=None if swappiness in (None, -1) else whole("MemorySwappiness"),
+        swappiness=None if swappiness in (None, -1) else integer("MemorySwappiness"),
         **rates,
         **read_extras(ResourceRequirements, host, CGROUP_SETTINGS, "HostConfig"),
     )
@@ -418,9 +418,11 @@ def _networks(config: Json, mode: str) -> tuple[NetworkAttachmentSpec, ...]:
     first = [] if mode in _NO_NETWORK else [mode]
     names = [*first, *(name for name in given if name not in (mode, *_NO_NETWORK))]
     found = [endpoint(name, given.get(name)) for name in names]
-    if not found and mode in _USUAL:
+    if not found and mode in _DEFAULT_MODES:
         # Clients refer to the default network by its name or by an empty one.
-        found = [endpoint(DEFAULT_NETWORK, next((given[name] for name in _USUAL if given.get(name)), None))]
+        found = [
+            endpoint(DEFAULT_NETWORK, next((given[name] for name in _DEFAULT_MODES if given.get(name)), None))
+        ]
     address = as_text(config.get("MacAddress"), "MacAddress")
     if found and not found[0].mac_address:
         found[0] = replace(found[0], mac_address=address)
@@ -448,7 +450,7 @@ def endpoint(network: str, value: object) -> NetworkAttachmentSpec:
 
 # ------------------------------------------------------------------------------------------- writing
 
-_UNSAID: Mapping[str, Any] = {
+_UNREPRESENTED: Mapping[str, Any] = {
     "VolumeDriver": "",
     "Cgroup": "",
     "PublishAllPorts": False,
@@ -473,7 +475,7 @@ def host_config(
             system_paths.listed(own[option])
             if option in own
             else ()
-            if _BARE in container.security_opt
+            if _UNCONFINED_PATHS in container.security_opt
             else usual
         )
         for name, option, usual in _PATHS
@@ -482,7 +484,7 @@ def host_config(
         each for each in container.security_opt if not each.startswith(tuple(f"{row[1]}=" for row in _PATHS))
     ]
     return {
-        **_UNSAID,
+        **_UNREPRESENTED,
         **paths,
         "Binds": binds or None,
         "ContainerIDFile": "",

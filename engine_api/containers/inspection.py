@@ -10,7 +10,7 @@ from engine_api import structs
 from engine_api.containers import execs, view
 from engine_api.containers.logs_stats import find, image_of
 from engine_api.http import versions
-from engine_api.http.request import Call, Route, answer
+from engine_api.http.request import Call, Route, json_response
 from pyswarm.api.node_commands import Health, Sizes
 from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
@@ -25,9 +25,9 @@ async def inspect(call: Call) -> web.Response:
     if container.service is None and container.task is not None:
         # The container has its task's id, and `docker inspect TASK` asks for a container first.
         shown = {**structs.task(container.task, networks), **shown}
-    shown = dict(view.with_places(shown, call.backend.config.state_dir))
-    shown["ExecIDs"] = call.request.app[execs.KEY].unended(container.id) or None
-    if versions.asked(call.request.path) < (1, 45):
+    shown = dict(view.with_volume_sources(shown, call.backend.config.state_dir))
+    shown["ExecIDs"] = call.request.app[execs.KEY].active_ids(container.id) or None
+    if versions.requested(call.request.path) < (1, 45):
         settings = shown["NetworkSettings"]
         settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
     if call.flag("size"):
@@ -38,7 +38,7 @@ async def inspect(call: Call) -> web.Response:
             shown["State"]["Health"] |= await node_client.ask(
                 call.client, Health(task=container.task.id), node=container.node
             )
-    return answer(shown)
+    return json_response(shown)
 
 
 ROUTES = (Route("GET", "/containers/{id}/json", inspect),)

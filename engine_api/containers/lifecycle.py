@@ -19,10 +19,17 @@ from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, live, refreshed
 from engine_api.containers.store import changeable, standalone_service
 from engine_api.containers.view import Container, containers, exit_code
-from engine_api.containers.watch import STATUS_TIMEOUT, NotStarted, end, removal, seen, started
-from engine_api.events.local_events import in_container
+from engine_api.containers.watch import (
+    STATUS_TIMEOUT,
+    NotStarted,
+    removal,
+    started,
+    wait_for_exit,
+    wait_until_recorded,
+)
+from engine_api.events.local_events import publish_container_event
 from engine_api.http.lists import encoded
-from engine_api.http.request import Call, Route, answer, begun, done
+from engine_api.http.request import Call, Route, done, json_response, start_stream
 from engine_api.structs.fields import as_object
 from pyswarm.api.node_commands import (
     ForgetContainer,
@@ -45,9 +52,9 @@ from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.container_state import LIVE, began
 
-NO_BODY = 7
+MAX_EMPTY_BODY = 7
 """Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""
-OF_CONTAINER = "pyswarm.container"
+CONTAINER_LABEL = "pyswarm.container"
 """Label on a config that holds a file from `docker cp`. Earlier releases stored files this way if the container had not
 started yet. The value is the container's id."""
 
@@ -57,7 +64,7 @@ started yet. The value is the container's id."""
 
 async def start(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
-    if (call.request.content_length or 0) > NO_BODY:
+    if (call.request.content_length or 0) > MAX_EMPTY_BODY:
         raise Invalid(
             "starting container with non-empty request body is not possible: pass the settings when creating it"
         )
@@ -66,15 +73,16 @@ async def start(call: Call) -> web.Response:
     if container.running:
         return done(304)
     service = standalone_service(container, "the service starts its containers automatically")
-    await begin(call, container, service)
+    await start_container(call, container, service)
     return done(204)
 
 
-async def begin(call: Call, container: Container, service: Service) -> None:
+async def start_container(call: Call, container: Container, service: Service) -> None:
     """Start a stopped container. A client that is waiting to attach is attached before any output is written. Raises
     NotStarted, leaving the container stopped."""
     first = (
-        bool(call.request.app[ATTACHED].at(container.id)) and service.spec.task.restart.condition == "none"
+        bool(call.request.app[ATTACHED].sessions_of(container.id))
+        and service.spec.task.restart.condition == "none"
     )
 
     def starting(spec: ServiceSpec) -> ServiceSpec:
@@ -107,24 +115,24 @@ async def wait(call: Call) -> web.StreamResponse:
     if condition not in ("not-running", "next-exit", "removed"):
         raise Invalid(f'invalid condition: "{condition}"')
     client, container = call.client, await find(call.client, call.part("id"))
-    response = await begun(call, "application/json")
+    response = await start_stream(call, "application/json")
     error: dict[str, object] = {}  # a later start failure is reported by `start`
     if condition == "not-running" and not container.running:
         status = container.status
         error = {"Error": {"Message": status.err}} if status.err and not began(status) else {}
     elif condition == "removed" and container.service is not None:
-        status = await _until_removed(client, container, container.service)
+        status = await _wait_for_removal(client, container, container.service)
     else:
-        status = await end(client, container, or_restart=True)
+        status = await wait_for_exit(client, container, or_restart=True)
     await response.write(encoded({"StatusCode": exit_code(status), **error}) + b"\n")
     await response.write_eof()
     return response
 
 
-async def _until_removed(client: Client, container: Container, service: Service) -> TaskStatus:
+async def _wait_for_removal(client: Client, container: Container, service: Service) -> TaskStatus:
     """Wait for a container's removal and return its last status. An auto-remove container is removed here when it
     exits."""
-    async with run_concurrently(end(client, container), removal(client, service)) as (ended, gone):
+    async with run_concurrently(wait_for_exit(client, container), removal(client, service)) as (ended, gone):
         await until_first(ended, gone)
         if ended.done() and container.auto_remove:
             with suppress(NotFound):
@@ -144,11 +152,11 @@ async def stop(call: Call) -> web.Response:
     if not container.running:
         return done(304)
     await _stop(call.client, container, _grace(call), _stop_signal(call))
-    await discard_if_over(call.client, container)
+    await remove_if_exited(call.client, container)
     return done(204)
 
 
-async def discard_if_over(client: Client, container: Container) -> None:
+async def remove_if_exited(client: Client, container: Container) -> None:
     """Remove an auto-remove (`--rm`) container now if it has exited. Without this call it is kept for a moment, for
     clients that request its logs and exit code slightly late."""
     if container.service is not None and container.auto_remove:
@@ -172,7 +180,7 @@ def _grace(call: Call) -> float | None:
 
 async def _stop(client: Client, container: Container, grace: float | None, how: str) -> None:
     """Stop a container with the signal `how` ("" for its own), and wait until it has exited."""
-    async with run_concurrently(end(client, container)) as (ended,):
+    async with run_concurrently(wait_for_exit(client, container)) as (ended,):
         if container.service is not None:
             if container.task is not None and (how or grace is not None):
                 asked = StopLike(task=container.task.id, signal=how, timeout=grace)
@@ -209,17 +217,17 @@ async def kill(call: Call) -> web.Response:
         live(container)
     except Conflict as error:
         raise Conflict(f"cannot kill container: {ref}: {error}") from None
-    in_container(call, container, "kill", signal=str(number))
+    publish_container_event(call, container, "kill", signal=str(number))
     if number != SIGKILL:
         await signal(call.client, container, name)
         return done(204)
-    async with run_concurrently(end(call.client, container)) as (ended,):
+    async with run_concurrently(wait_for_exit(call.client, container)) as (ended,):
         await signal(call.client, container, name)
         if container.service is not None and container.spec.restart.condition != "none":
             # Docker does not restart a container that the user killed
             await call.client.amend(container.service, _stopped)
         await until_first(ended, timeout=STATUS_TIMEOUT)
-    await discard_if_over(call.client, container)
+    await remove_if_exited(call.client, container)
     return done(204)
 
 
@@ -227,7 +235,7 @@ async def restart(call: Call) -> web.Response:
     """Restart a container in place, keeping its writable layer. A stopped container is started."""
     container = await find(call.client, call.part("id"))
     if not container.running:
-        await begin(
+        await start_container(
             call, container, standalone_service(container, "the service starts its containers automatically")
         )
         return done(204)
@@ -238,26 +246,26 @@ async def restart(call: Call) -> web.Response:
     except Unavailable:
         # An agent that has restarted since the container started cannot restart it in place. The container's files are
         # kept either way.
-        if container.service is None or container.auto_remove or container.older:
+        if container.service is None or container.auto_remove or container.is_legacy:
             raise
         await _stop(call.client, container, _grace(call), call.text("signal"))
         container = await refreshed(call.client, container.service)
-        await begin(
+        await start_container(
             call, container, standalone_service(container, "the service starts its containers automatically")
         )
         return done(204)
-    await seen(call.client, task, lambda now: now.started_at != task.status.started_at)
+    await wait_until_recorded(call.client, task, lambda now: now.started_at != task.status.started_at)
     return done(204)
 
 
-async def _paused(call: Call, paused: bool) -> web.Response:
+async def _set_paused(call: Call, paused: bool) -> web.Response:
     """Pause or unpause a container's processes, whether it is standalone or belongs to a service."""
     container = await find(call.client, call.part("id"))
     task = live(container)
     if task.status.paused == paused:
         raise Conflict(f"Container {container.id} is {'already' if paused else 'not'} paused")
     await node_client.ask(call.client, Pause(task=task.id, paused=paused), node=task.node_id)
-    await seen(call.client, task, lambda now: now.paused == paused)
+    await wait_until_recorded(call.client, task, lambda now: now.paused == paused)
     return done(204)
 
 
@@ -275,7 +283,7 @@ async def rename(call: Call) -> web.Response:
     service = standalone_service(
         container, "a service's containers are named after the service, and cannot be renamed"
     )
-    async with naming.taking(call.client, name):
+    async with naming.docker_name_conflict(call.client, name):
         await call.client.amend(service, lambda spec: replace(spec, name=name))
     return done(204)
 
@@ -294,12 +302,12 @@ async def unlink(call: Call) -> web.Response:
     if len(kept) == len(container.spec.container.links):
         raise NotFound(f"Cannot get link {alias} of container {parent}")
 
-    def without(spec: ServiceSpec) -> ServiceSpec:
+    def without_link(spec: ServiceSpec) -> ServiceSpec:
         inner = replace(spec.task.container, links=kept)
         rest = asked.without(spec.asked, ("Links",))
         return replace(spec, asked=rest, task=replace(spec.task, container=inner))
 
-    await call.client.amend(service, without)
+    await call.client.amend(service, without_link)
     return done(204)
 
 
@@ -337,7 +345,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
     if container.task is None:
         with suppress(PyswarmError):
             await node_client.ask(client, ForgetContainer(container=container.id), node=container.node)
-    for config in await client.configs([("label", f"{OF_CONTAINER}={service.id}")]):
+    for config in await client.configs([("label", f"{CONTAINER_LABEL}={service.id}")]):
         with suppress(NotFound):
             await client.remove("config", config.id)
     own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
@@ -362,7 +370,7 @@ async def prune(call: Call) -> web.Response:
         ):
             await discard(call.client, each, each.service, volumes=False)
             gone.append(each.id)
-    return answer({"ContainersDeleted": gone, "SpaceReclaimed": sum(sizes.get(id, 0) for id in gone)})
+    return json_response({"ContainersDeleted": gone, "SpaceReclaimed": sum(sizes.get(id, 0) for id in gone)})
 
 
 async def update(call: Call) -> web.Response:
@@ -383,15 +391,15 @@ async def update(call: Call) -> web.Response:
         running = replace(container, service=replace(service, spec=changed(service.spec)))
         await node_client.ask(call.client, UpdateContainer(**running.reference()), node=container.node)
     await call.client.amend(service, changed)
-    in_container(call, container, "update")
-    return answer({"Warnings": []})
+    publish_container_event(call, container, "update")
+    return json_response({"Warnings": []})
 
 
 ROUTES = (
     Route("POST", "/containers/prune", prune),
     Route("POST", "/containers/{id}/kill", kill),
-    Route("POST", "/containers/{id}/pause", partial(_paused, paused=True)),
-    Route("POST", "/containers/{id}/unpause", partial(_paused, paused=False)),
+    Route("POST", "/containers/{id}/pause", partial(_set_paused, paused=True)),
+    Route("POST", "/containers/{id}/unpause", partial(_set_paused, paused=False)),
     Route("POST", "/containers/{id}/rename", rename),
     Route("POST", "/containers/{id}/restart", restart),
     Route("POST", "/containers/{id}/start", start),

@@ -12,7 +12,7 @@ from aiohttp import web
 from engine_api.containers import view
 from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import Container, containers
-from engine_api.http.lists import Entries, Sorted, sent_in_parts
+from engine_api.http.lists import Entries, Sorted, stream_list
 from engine_api.http.own_node import own_node
 from engine_api.http.request import Call, Route
 from engine_api.structs.fields import Json
@@ -27,28 +27,30 @@ from pyswarm.objects import Network, Service, Task
 from pyswarm.remote import node_client
 from pyswarm.status.container_state import LIVE
 
-OF_IMAGE = ("ancestor", "expose", "label")
+IMAGE_FILTERS = ("ancestor", "expose", "label")
 """Filters that also need the containers' images."""
 
 
 async def ls(call: Call) -> web.StreamResponse:
-    client, choice, sizes = call.client, _Choice(call, await own_node(call)), dict[str, Mapping[str, int]]()
+    client = call.client
+    choice = _Selection(call, await own_node(call))
+    sizes = dict[str, Mapping[str, int]]()
     (services, first), known = await both(both(client.services(), client.page("task")), client.networks())
     networks, now, sized = {each.id: each for each in known}, call.backend.clock.now(), call.flag("size")
     with closing(Sorted()) as entries:
-        async for part in _in_parts(client, services, first):
+        async for part in _batches(client, services, first):
             # Fetching images takes longer than everything else.
-            images = await images_of(client, part) if choice.by_image else {}
-            found = [each for each in part if choice.takes(each, networks, images)][: choice.most]
+            images = await images_of(client, part) if choice.needs_images else {}
+            found = [each for each in part if choice.matches(each, networks, images)][: choice.page_limit]
             images = images or await images_of(client, found)
             for each in found:
                 written = await _written(client, each, sizes) if sized else None
                 sources = each, each.described(now), networks, images, call.backend.config.state_dir, written
-                entries.add(_place(each), _ENTRY_CACHE.of(each.id, *sources))
-        return await sent_in_parts(call, choice.among(entries))
+                entries.add(_sort_key(each), _ENTRY_CACHE.of(each.id, *sources))
+        return await stream_list(call, choice.apply_range(entries))
 
 
-async def _in_parts(
+async def _batches(
     client: Client, services: Sequence[Service], page: ListResponse
 ) -> AsyncIterator[Sequence[Container]]:
     """Yield the containers in batches, one for each page of tasks. Standalone containers come with the last batch,
@@ -62,11 +64,11 @@ async def _in_parts(
     yield containers(services, (*runs, *page.tasks))
 
 
-def _place(container: Container) -> Place:
+def _sort_key(container: Container) -> Place:
     return -container.created, container.id
 
 
-class _Choice:
+class _Selection:
     """Selects the containers that a `docker ps` request asks for. Every container must be passed to it, in any
     order."""
 
@@ -78,24 +80,24 @@ class _Choice:
         self._limit = max(call.number("limit"), 0) or None
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._between = Between(self._pairs)
-        self.most = None if self._between.named else self._limit
+        self.page_limit = None if self._between.named else self._limit
         """How many containers of each page, newest first, can be in the result at most."""
-        self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
+        self.needs_images = any(key in IMAGE_FILTERS for key, _ in self._pairs)
 
-    def takes(
+    def matches(
         self, container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]
     ) -> bool:
         state = container.state
         if (container.auto_remove and state == "exited") or self._node not in ("", container.node):
             return False
         if self._pairs:
-            traits = view.traits(container, networks, images)
-            self._between.see(traits, _place(container))
+            traits = view.filter_attributes(container, networks, images)
+            self._between.see(traits, _sort_key(container))
             if not container_filters.passes(traits, self._pairs):
                 return False
         return self._all or state in LIVE
 
-    def among(self, taken: Sorted) -> Iterator[bytes]:
+    def apply_range(self, taken: Sorted) -> Iterator[bytes]:
         """Apply the `before` and `since` filters and the limit to the selected containers. Raises NotFound if a filter
         names an unknown container."""
         first, last = self._between.bounds()
@@ -120,7 +122,7 @@ def _entry(
     state_dir: str,
     written: int | None,
 ) -> object:
-    entry = view.with_places(view.summary(container, status, networks, images), state_dir)
+    entry = view.with_volume_sources(view.summary(container, status, networks, images), state_dir)
     return entry if written is None else with_size(entry, written, images)
 
 

@@ -15,10 +15,10 @@ from aiohttp import web
 from engine_api.containers import view
 from engine_api.containers.followers import following
 from engine_api.containers.view import Container
-from engine_api.containers.watch import end
-from engine_api.events.local_events import in_container
+from engine_api.containers.watch import wait_for_exit
+from engine_api.events.local_events import publish_container_event
 from engine_api.http.frames import framed, media_type
-from engine_api.http.request import Call, Route, answer, begun, refusal
+from engine_api.http.request import Call, Route, error_response, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.api import LogMessage, LogsRequest
@@ -82,7 +82,7 @@ async def image_of(client: Client, container: Container) -> Json:
     neither has it."""
     here = container.task.node_id if container.task is not None else ""
     for node in dict.fromkeys((here, "")):
-        if found := await _known(client, view.image_name(container), node):
+        if found := await _inspect_cached(client, view.image_name(container), node):
             return found
     return {}
 
@@ -93,17 +93,17 @@ async def image_of(client: Client, container: Container) -> Json:
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
     """Inspect the containers' images on this node, and return them by `image_name`."""
     names = list(dict.fromkeys(map(view.image_name, found)))
-    answers = await asyncio.gather(*(_known(client, name) for name in names))
+    answers = await asyncio.gather(*(_inspect_cached(client, name) for name in names))
     return {name: image for name, image in zip(names, answers, strict=True) if image}
 
 
 _IMAGES: WeakKeyDictionary[Client, dict[str, Json]] = WeakKeyDictionary()
 """Cache of inspected images by id. Querying the node for an image takes longer than the rest of a listing."""
-KEPT = 500
+MAX_CACHED_IMAGES = 500
 """Maximum number of cached images."""
 
 
-async def _known(client: Client, image: str, node: str = "") -> Json:
+async def _inspect_cached(client: Client, image: str, node: str = "") -> Json:
     """Inspect an image. Lookups by id are cached, so the image's names may be stale or those of another node."""
     kept = _IMAGES.setdefault(client, {})
     if image in kept:
@@ -111,7 +111,7 @@ async def _known(client: Client, image: str, node: str = "") -> Json:
     with suppress(PyswarmError):
         found: Json = await node_client.ask(client, InspectImage(name=image), node=node)
         if image.startswith("sha256:"):
-            if len(kept) >= KEPT:
+            if len(kept) >= MAX_CACHED_IMAGES:
                 kept.clear()
             kept[image] = found
         return found
@@ -127,7 +127,7 @@ async def show_logs(call: Call) -> web.StreamResponse:
     container = await find(call.client, call.part("id"))
     driver = container.spec.log_driver
     if driver is not None and driver.name == "none":
-        return refusal(501, "configured logging driver does not support reading")
+        return error_response(501, "configured logging driver does not support reading")
     with following(call, container.id) if call.flag("follow") else nullcontext():
         return await _logs(call, container)
 
@@ -145,7 +145,7 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
             call, replace(request, follow=False), tty=container.spec.container.tty, runs=True, details=details
         )
     terminal_ = container.spec.container.tty
-    response = await begun(call, media_type(call.request.path, terminal=terminal_))
+    response = await start_stream(call, media_type(call.request.path, terminal=terminal_))
     async with aclosing(followed(call.client, container, request)) as messages:
         async for message in messages:
             data = logs.line(
@@ -158,17 +158,21 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
 
 async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """Yield the existing and new log lines until the container exits, including its final output."""
-    async with aclosing(_pieces(client, container, request)) as pieces:
+    async with aclosing(_fragments(client, container, request)) as pieces:
         async for line in whole_lines(pieces):
             yield line
 
 
-async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
+async def _fragments(
+    client: Client, container: Container, request: LogsRequest
+) -> AsyncGenerator[LogMessage]:
     """Yield a container's log like `followed`, but as fragments that are not yet joined into lines, so that a partial
     last line is not lost."""
     read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
-        [_until_its_end(client, container, read(replace(request, follow=True)))] if container.running else []
+        [_lines_until_exit(client, container, read(replace(request, follow=True)))]
+        if container.running
+        else []
     )
     for part in (*parts, read(replace(request, follow=False))):
         async with aclosing(part):
@@ -177,10 +181,10 @@ async def _pieces(client: Client, container: Container, request: LogsRequest) ->
                     yield message
 
 
-async def _until_its_end(
+async def _lines_until_exit(
     client: Client, container: Container, lines: AsyncGenerator[LogMessage]
 ) -> AsyncGenerator[LogMessage]:
-    async with run_concurrently(end(client, container)) as (ended,), aclosing(lines):
+    async with run_concurrently(wait_for_exit(client, container)) as (ended,), aclosing(lines):
         while True:
             async with run_concurrently(anext(lines, None)) as (following,):
                 await until_first(following, ended)
@@ -203,12 +207,12 @@ async def stats(call: Call) -> web.StreamResponse:
     memory = node.description.resources.memory if node is not None else 0
     streaming = call.flag("stream", True)
     before = None if streaming or call.flag("one-shot") else await _current_stats(call.client, task)
-    response = await begun(call, "application/json")
+    response = await start_stream(call, "application/json")
     while True:
         if before is not None:
             await asyncio.sleep(PAUSE)
         use = await _current_stats(call.client, task)
-        shown = replace(use or _NOTHING, memory_limit=(use.memory_limit if use else 0) or memory)
+        shown = replace(use or _EMPTY_STATS, memory_limit=(use.memory_limit if use else 0) or memory)
         await response.write(json.dumps(view.stats(container, shown, before, cores)).encode() + b"\n")
         if not streaming or use is None:
             break
@@ -217,7 +221,7 @@ async def stats(call: Call) -> web.StreamResponse:
     return response
 
 
-_NOTHING = ContainerStats(task_id="")
+_EMPTY_STATS = ContainerStats(task_id="")
 
 
 async def _current_stats(client: Client, task: Task | None) -> ContainerStats | None:
@@ -233,13 +237,15 @@ async def top(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
     task = live(container)
     words = call.text("ps_args")
-    in_container(call, container, "top")
+    publish_container_event(call, container, "top")
     found = await node_client.ask(
         call.client, Top(task=task.id, args="" if words == "-ef" else words), node=task.node_id
     )
     if isinstance(found, dict):
-        return answer({"Titles": found["titles"], "Processes": found["rows"]})
-    return answer({"Titles": ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"], "Processes": found})
+        return json_response({"Titles": found["titles"], "Processes": found["rows"]})
+    return json_response(
+        {"Titles": ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"], "Processes": found}
+    )
 
 
 async def changes(call: Call) -> web.Response:
@@ -248,7 +254,7 @@ async def changes(call: Call) -> web.Response:
     if container.service is None:
         live(container)
     found = await node_client.ask(call.client, Changes(**container.reference()), node=container.node)
-    return answer(found or None)
+    return json_response(found or None)
 
 
 ROUTES = (

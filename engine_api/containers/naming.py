@@ -20,7 +20,7 @@ def check(name: str) -> None:
 
 
 @asynccontextmanager
-async def taking(client: Client, name: str) -> AsyncGenerator[None]:
+async def docker_name_conflict(client: Client, name: str) -> AsyncGenerator[None]:
     """Wrap code that gives a container a name. If the name is taken, the Conflict is reworded to Docker's text, which
     tools match on and which names the container that has the name."""
     try:

@@ -13,7 +13,7 @@ from engine_api.containers.create import linked
 from engine_api.containers.logs_stats import find
 from engine_api.containers.store import changeable
 from engine_api.containers.view import Container, network_mode
-from engine_api.events.local_events import on_network
+from engine_api.events.local_events import publish_network_event
 from engine_api.http.request import Call, Route, done
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm.api.node_commands import AwaitNetworks
@@ -63,7 +63,7 @@ async def connect(call: Call) -> web.Response:
         call, container, network, lambda old: (*_without(old, network), wish), endpoint, links
     )
     if container.running:
-        on_network(call, network, "connect", container)
+        publish_network_event(call, network, "connect", container)
     return response
 
 
@@ -72,15 +72,15 @@ async def disconnect(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
     container = await find(call.client, as_text(body.get("Container"), "Container"))
 
-    def left(old: Attachments) -> Attachments:
+    def remaining(old: Attachments) -> Attachments:
         kept = _without(old, network)
         if len(kept) == len(old):
             raise NotFound(f"container {container.id} is not connected to network {network.spec.name}")
         return kept
 
-    response = await _attach(call, container, network, left)
+    response = await _attach(call, container, network, remaining)
     if container.running:
-        on_network(call, network, "disconnect", container)
+        publish_network_event(call, network, "disconnect", container)
     return response
 
 

@@ -21,7 +21,7 @@ def standalone_service(container: Container, hint: str) -> Service:
 def changeable(container: Container, hint: str) -> Service:
     """Return the service record of a standalone container (see `standalone_service`), in order to change the container
     while it runs. Raises Conflict if an earlier release of pyswarm started it."""
-    if container.older:
+    if container.is_legacy:
         raise Conflict(
             f"container {container.name} was started by an earlier release of pyswarm, and cannot be changed "
             "while it runs: stop and start it first"

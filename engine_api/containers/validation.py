@@ -1,5 +1,5 @@
-"""Docker's validation errors and warnings for container creation, in the wording that its clients match on. Pure. Field
-types are checked not here but by the code that reads them."""
+"""Docker's validation errors and warnings for container creation, in the wording that its clients match on. Does no
+I/O. Field types are checked not here but by the code that reads them."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from pyswarm.validation.signals import signal_number
 from pyswarm.validation.validate import is_ip
 
 MIB = 1 << 20
-LEAST_MEMORY = 6 * MIB
+MIN_MEMORY = 6 * MIB
 """Minimum memory limit in bytes; no container can start with less."""
-LEAST_TIME = 1_000_000
+MIN_HEALTH_DURATION = 1_000_000
 """Minimum health check duration, in nanoseconds."""
 _OPTIONS = {"bind": "BindOptions", "volume": "VolumeOptions", "tmpfs": "TmpfsOptions"}
 _MODES = {
@@ -32,9 +32,14 @@ _CPU_SET = re.compile(r"(\d+(-\d+)?(,\d+(-\d+)?)*)?")
 
 def check(config: Json, host: Json) -> None:
     """Raise Invalid for the first problem found."""
-    for reasons in (_of_process(config, host), _of_modes(host), _of_network(config, host), _of_mounts(host)):
+    for reasons in (
+        _process_errors(config, host),
+        _mode_errors(host),
+        _network_errors(config, host),
+        _mount_list_errors(host),
+    ):
         _refuse_first(reasons)
-    _refuse_first(_of_health(as_object(config.get("Healthcheck"), "Healthcheck")))
+    _refuse_first(_health_errors(as_object(config.get("Healthcheck"), "Healthcheck")))
     if name := as_text(config.get("StopSignal"), "StopSignal"):
         signal(name)
     restart(host)
@@ -83,14 +88,14 @@ def limits(host: Json) -> None:
     )
     _refuse(
         {
-            "Minimum memory limit allowed is 6MB": memory and memory < LEAST_MEMORY,
+            "Minimum memory limit allowed is 6MB": memory and memory < MIN_MEMORY,
             "Minimum memoryswap limit should be larger than memory limit, see usage": 0 < swap < memory,
             "You should always set the Memory limit when using Memoryswap limit, see usage": swap > 0
             and not memory,
             f"Invalid value: {swappiness}, valid memory swappiness range is 0-100": not -1
             <= swappiness
             <= 100,
-            "Minimum memory reservation allowed is 6MB": 0 < reserved < LEAST_MEMORY,
+            "Minimum memory reservation allowed is 6MB": 0 < reserved < MIN_MEMORY,
             "Minimum memory limit can not be less than memory reservation limit, see usage": 0
             < memory
             < reserved,
@@ -120,7 +125,7 @@ def processors(nano_cpus: int, cores: int) -> None:
         raise Invalid(f"range of CPUs is from 0.01 to {cores}.00, as there are only {cores} CPUs available")
 
 
-def _of_process(config: Json, host: Json) -> Iterator[str]:
+def _process_errors(config: Json, host: Json) -> Iterator[str]:
     directory, score = as_text(config.get("WorkingDir"), "WorkingDir"), _number(host, "OomScoreAdj")
     if directory and not posixpath.isabs(directory):
         yield f"the working directory '{directory}' is invalid, it needs to be an absolute path"
@@ -141,14 +146,14 @@ def _of_process(config: Json, host: Json) -> Iterator[str]:
                 yield f'invalid {field}: unknown capability: "CAP_{name.upper().removeprefix("CAP_")}"'
 
 
-def _of_modes(host: Json) -> Iterator[str]:
+def _mode_errors(host: Json) -> Iterator[str]:
     for field, (what, known) in _MODES.items():
         mode = as_text(host.get(field), f"HostConfig.{field}")
         if mode and not re.fullmatch(known, mode):
             yield f"invalid {what}: {mode}: one of {known.replace('|', ', ').replace('.+', 'NAME')}"
 
 
-def _of_network(config: Json, host: Json) -> Iterator[str]:
+def _network_errors(config: Json, host: Json) -> Iterator[str]:
     mode = as_text(host.get("NetworkMode"), "HostConfig.NetworkMode")
     if mode.startswith("container:"):
         own = {
@@ -174,28 +179,30 @@ def extra_host(text: str) -> tuple[str, str]:
     return name, address.strip("[]")
 
 
-def _of_health(health: Json) -> Iterator[str]:
+def _health_errors(health: Json) -> Iterator[str]:
     for name in ("Interval", "Timeout", "StartPeriod", "StartInterval"):
-        if 0 < _number(health, name) < LEAST_TIME or _number(health, name) < 0:
+        if 0 < _number(health, name) < MIN_HEALTH_DURATION or _number(health, name) < 0:
             yield f"{name} in Healthcheck cannot be less than 1ms"
     if _number(health, "Retries") < 0:
         yield "Retries in Healthcheck cannot be negative"
 
 
-def _of_mounts(host: Json) -> Iterator[str]:
+def _mount_list_errors(host: Json) -> Iterator[str]:
     for target in as_object(host.get("Tmpfs"), "HostConfig.Tmpfs"):
-        yield from _of_target(target)
+        yield from _target_errors(target)
     for each in as_list(host.get("Mounts"), "HostConfig.Mounts"):
         mount = as_object(each, "HostConfig.Mounts")
         kind = as_text(mount.get("Type"), "HostConfig.Mounts.Type") or "volume"
-        yield from (f'invalid mount config for type "{kind}": {reason}' for reason in _of_mount(mount, kind))
+        yield from (
+            f'invalid mount config for type "{kind}": {reason}' for reason in _mount_errors(mount, kind)
+        )
 
 
-def _of_mount(mount: Json, kind: str) -> Iterator[str]:
+def _mount_errors(mount: Json, kind: str) -> Iterator[str]:
     source, target = (as_text(mount.get(name), f"HostConfig.Mounts.{name}") for name in ("Source", "Target"))
     if kind not in (*_OPTIONS, "image", "cluster", "npipe"):
         yield "mount type unknown"
-    yield from _of_target(target) if target else ("field Target must not be empty",)
+    yield from _target_errors(target) if target else ("field Target must not be empty",)
     if kind == "bind" and not source:
         yield "field Source must not be empty"
     if kind == "bind" and not posixpath.isabs(source):
@@ -207,7 +214,7 @@ def _of_mount(mount: Json, kind: str) -> Iterator[str]:
             yield f"field {name} must not be specified"
 
 
-def _of_target(path: str) -> Iterator[str]:
+def _target_errors(path: str) -> Iterator[str]:
     if not posixpath.isabs(path):
         yield f"invalid mount path: '{path}' mount path must be absolute"
     if not posixpath.normpath(path).strip("/"):

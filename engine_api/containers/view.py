@@ -1,4 +1,4 @@
-"""Renders the cluster's containers in the Engine API's format. Pure.
+"""Renders the cluster's containers in the Engine API's format. Does no I/O.
 
 A container is a task that has reached a node, and is named as in Swarm: `shop_web.1.TASK`. A standalone container is a
 single-task service (`ServiceSpec.standalone`). It keeps its id and name across restarts, so these come from the
@@ -79,14 +79,16 @@ class Container:
 
     @property
     def state(self) -> State:
-        return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
+        return container_state.state(self.task, by_hand=self.service is not None, again=self.will_restart)
 
     def described(self, now: float) -> str:
         """Return the status text, such as `Up 3 hours`."""
-        return container_state.described(self.task, now, by_hand=self.service is not None, again=self.again)
+        return container_state.described(
+            self.task, now, by_hand=self.service is not None, again=self.will_restart
+        )
 
     @property
-    def again(self) -> bool:
+    def will_restart(self) -> bool:
         """Return whether an exited standalone container will be restarted under its restart policy."""
         if self.service is None or self.task is None or self.service.spec.stopped:
             return False
@@ -106,7 +108,7 @@ class Container:
         return next((id for key, _, id in places if key == "node.id"), "")
 
     @property
-    def older(self) -> bool:
+    def is_legacy(self) -> bool:
         """Return whether this is a standalone container that an earlier release started and that is still running. Its
         writable layer then belongs to its task, not to the container."""
         return (
@@ -118,7 +120,7 @@ class Container:
 
     def reference(self) -> ContainerReference:
         """Return the arguments that identify the container in node commands."""
-        if self.service is None or self.older:
+        if self.service is None or self.is_legacy:
             return {"task": self.task.id if self.task is not None else self.id}
         run = Task(
             id=self.id,
@@ -156,7 +158,9 @@ def labels(container: Container) -> dict[str, str]:
 # ------------------------------------------------------------------------------------------- the list
 
 
-def traits(container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]) -> Traits:
+def filter_attributes(
+    container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]
+) -> Traits:
     """Return the attributes that filters match against. `networks` and `images` are as for `summary`."""
     image = images.get(image_name(container), {})
     at = ports(container, image.get("Config") or {})
@@ -342,7 +346,7 @@ def mount_point(mount: Mount) -> dict[str, Any]:
     }
 
 
-def with_places(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
+def with_volume_sources(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
     """Fill in each volume's source directory in an `inspect` response. It is at the same path below the state directory
     (`state`) on every node."""
     mounts = [
@@ -362,7 +366,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     entrypoint, command = host_config.command_line(spec, own)
     words = [*entrypoint, *command] or [""]
     attached = endpoints(container, networks)
-    published = _wanted_ports(container)
+    published = _requested_ports(container)
     config = host_config.config(spec, own, _image_without_digest(container))
     shown = {
         "Id": container.id,
@@ -405,7 +409,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             "SecondaryIPAddresses": None,
             "SecondaryIPv6Addresses": None,
             "Ports": _bound_ports(container, own),
-            **_first(attached),
+            **_legacy_network_fields(attached),
             "Networks": attached,
         },
     }
@@ -424,7 +428,7 @@ def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, A
     return {**shown, "HostConfig": {**shown["HostConfig"], "Links": links}}
 
 
-def _wanted_ports(container: Container) -> Sequence[PortConfig]:
+def _requested_ports(container: Container) -> Sequence[PortConfig]:
     """Return the ports that the container asked to publish on its node."""
     if container.service is not None:
         return container.service.spec.endpoint.ports
@@ -446,7 +450,7 @@ def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
     return found
 
 
-def _first(attached: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+def _legacy_network_fields(attached: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     """Return the top-level network fields that older clients read, taken from the endpoint on the default network."""
     place = attached.get("bridge") or _endpoint("", None, None, ())
     names = (
@@ -500,7 +504,7 @@ def stats(
         "num_procs": 0,
         "pids_stats": {"current": use.pids},
         "cpu_stats": _processors(use, cores),
-        "precpu_stats": _processors(before, cores) if before is not None else _processors(_NOTHING, 0),
+        "precpu_stats": _processors(before, cores) if before is not None else _processors(_EMPTY_STATS, 0),
         "memory_stats": {"usage": use.memory, "limit": use.memory_limit, "stats": {}},
         "networks": {
             "eth0": {
@@ -512,7 +516,7 @@ def stats(
             }
         },
         "blkio_stats": {
-            **dict.fromkeys(_BLOCK_FIGURES),
+            **dict.fromkeys(_NULL_BLKIO_STATS),
             "io_service_bytes_recursive": [
                 {"major": 0, "minor": 0, "op": "read", "value": use.block_read},
                 {"major": 0, "minor": 0, "op": "write", "value": use.block_write},
@@ -522,12 +526,12 @@ def stats(
     }
 
 
-_BLOCK_FIGURES = (
+_NULL_BLKIO_STATS = (
     *("io_serviced_recursive", "io_queue_recursive", "io_service_time_recursive", "io_wait_time_recursive"),
     *("io_merged_recursive", "io_time_recursive", "sectors_recursive"),
 )
 """The block I/O statistics that are reported as null, as Docker also does on cgroup v2."""
-_NOTHING = ContainerStats(task_id="")
+_EMPTY_STATS = ContainerStats(task_id="")
 
 
 def _processors(use: ContainerStats, cores: int) -> dict[str, Any]:

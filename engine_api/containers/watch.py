@@ -22,7 +22,7 @@ STATUS_TIMEOUT = 10.0
 """Maximum number of seconds to wait for the managers to learn of a change on a node."""
 
 
-_PLACE = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
+_FIELD_PATH = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
 """Matches the field path that precedes Docker's own error text."""
 
 
@@ -40,7 +40,7 @@ def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[Even
     return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 
-async def end(client: Client, container: Container, *, or_restart: bool = False) -> TaskStatus:
+async def wait_for_exit(client: Client, container: Container, *, or_restart: bool = False) -> TaskStatus:
     """Wait for the container's current run to end (or its next run, if it is not running) and return the final
     status. With `or_restart`, a restart in place also ends the wait, with the exit code of the previous process."""
     now = container.task
@@ -67,7 +67,7 @@ def follows(task: Task, previous: Task | None) -> bool:
     return previous is None or last_made((previous, task)) is not previous
 
 
-async def seen(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:
+async def wait_until_recorded(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:
     """Wait until the managers have recorded a change that a node made to a task, so that the client's next request sees
     it."""
     with suppress(TimeoutError):
@@ -103,7 +103,7 @@ async def started(client: Client, service: Service, previous: Task | None) -> Ta
             if status.started_at:
                 return task
             if terminal(status.state) or (status.state == TaskState.PENDING and status.err):
-                reason = _PLACE.sub("", status.err)
+                reason = _FIELD_PATH.sub("", status.err)
                 error = task_error(status)
                 bad_command = error and error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
                 kind = BadCommand if bad_command else NotStarted

@@ -20,7 +20,7 @@ from pyswarm.objects import Network
 
 LocalEvent = tuple[str, str, str, Mapping[str, str]]
 """The content of a local event: its type, action, object id and attributes."""
-KEPT = 256
+MAX_EVENTS = 256
 """Number of events kept for clients that request past events; the same as in Docker."""
 
 
@@ -29,16 +29,16 @@ class LocalEventBus:
 
     def __init__(self) -> None:
         self._listeners: set[asyncio.Queue[Message]] = set()
-        self._past: deque[Message] = deque(maxlen=KEPT)
+        self._history: deque[Message] = deque(maxlen=MAX_EVENTS)
 
     def publish(self, message: Message) -> None:
-        self._past.append(message)
+        self._history.append(message)
         for queue in self._listeners:
             queue.put_nowait(message)
 
     def since(self, moment: float) -> list[Message]:
         """Return the retained events from that time on."""
-        return [each for each in self._past if each["timeNano"] >= moment * 1e9]
+        return [each for each in self._history if each["timeNano"] >= moment * 1e9]
 
     @contextmanager
     def listen(self) -> Generator[AsyncIterator[Message]]:
@@ -59,7 +59,7 @@ class LocalEventBus:
 KEY = web.AppKey("local_events", LocalEventBus)
 
 
-def in_container(call: Call, container: Container, action: str, **attributes: str) -> None:
+def publish_container_event(call: Call, container: Container, action: str, **attributes: str) -> None:
     """Publish an event for an action on a container."""
     event = container_message(container, action, call.backend.clock.now(), attributes)
     call.request.app[KEY].publish(event)
@@ -71,13 +71,13 @@ def publish(call: Call, kind: str, action: str, id: str, attributes: Mapping[str
     call.request.app[KEY].publish(message(kind, action, id, attributes, now, "local"))
 
 
-def to_image(call: Call, action: str, id: str, name: str = "") -> None:
+def publish_image_event(call: Call, action: str, id: str, name: str = "") -> None:
     """Publish an event for an action on an image. Without a name, the id is used as the name."""
     id = id if id.startswith("sha256:") else f"sha256:{id}"
     publish(call, "image", action, id, {"name": name or id})
 
 
-def on_network(call: Call, network: Network, action: str, container: Container) -> None:
+def publish_network_event(call: Call, network: Network, action: str, container: Container) -> None:
     """Publish an event for a running container that connected to or disconnected from a network."""
     publish(call, "network", action, network.id, membership(network, container))
 
@@ -88,14 +88,14 @@ def on_network(call: Call, network: Network, action: str, container: Container) 
 def _pulled(call: Call, answer: Any) -> Iterator[LocalEvent]:
     if name := call.text("fromImage"):
         tag = call.text("tag")
-        yield _by_name("pull", f"{name}{'@' if ':' in tag else ':'}{tag}" if tag else name)
+        yield _registry_event("pull", f"{name}{'@' if ':' in tag else ':'}{tag}" if tag else name)
 
 
 def _pushed(call: Call, answer: Any) -> Iterator[LocalEvent]:
-    yield _by_name("push", call.part("name") + (f":{call.text('tag')}" if call.text("tag") else ""))
+    yield _registry_event("push", call.part("name") + (f":{call.text('tag')}" if call.text("tag") else ""))
 
 
-def _by_name(action: str, text: str) -> LocalEvent:
+def _registry_event(action: str, text: str) -> LocalEvent:
     """Build a pull or push event, in which Docker uses the image's name as its id."""
     return "image", action, familiar(text), {"name": familiar(parse(text).repository)}
 
@@ -112,7 +112,7 @@ def _destroyed(call: Call, answer: Any) -> Iterator[LocalEvent]:
     yield "volume", "destroy", call.part("name"), {"driver": "local"}
 
 
-def _made(call: Call, answer: Any) -> Iterator[LocalEvent]:
+def _created(call: Call, answer: Any) -> Iterator[LocalEvent]:
     yield "volume", "create", answer["Name"], {"driver": answer["Driver"]}
 
 
@@ -127,7 +127,7 @@ ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[LocalEvent]]] = 
     ("POST", "/images/create"): _pulled,
     ("POST", "/images/{name:.+}/push"): _pushed,
     ("DELETE", "/images/{name:.+}"): _removed,
-    ("POST", "/volumes/create"): _made,
+    ("POST", "/volumes/create"): _created,
     ("DELETE", "/volumes/{name}"): _destroyed,
     ("POST", "/containers/prune"): _pruned("container"),
     ("POST", "/images/prune"): _pruned("image"),
@@ -138,7 +138,7 @@ ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[LocalEvent]]] = 
 """For routes whose response shows what was done: the function that derives Docker events from a successful response."""
 
 
-def answered(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:
+def publish_for_request(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:
     """Publish the events for a completed request."""
     derive = ROUTES.get(route)
     if derive is None or response.status >= 400:

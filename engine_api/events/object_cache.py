@@ -11,7 +11,7 @@ from pyswarm.client import Client, unbox
 from pyswarm.objects import Network, Object, Service, Task
 
 
-class Memory:
+class ObjectCache:
     """The last known state of the cluster's objects, needed to describe each change as a Docker event."""
 
     def __init__(self, node: str = "") -> None:
@@ -20,24 +20,24 @@ class Memory:
         self._watched: dict[str, Watched] = {}
         self._names: dict[str, tuple[str, str]] = {}
         """Kind and name by object id."""
-        self._own: dict[str, Service] = {}
+        self._standalone: dict[str, Service] = {}
         """The services that represent standalone containers."""
         self._networks: dict[str, Network] = {}
-        self.begun = False
+        self.synced = False
         """Whether the initial snapshot is complete, so that any further object is new."""
-        self.cut = False
+        self.disconnected = False
         """Whether the connection to the leader was lost after the initial snapshot. The next snapshot is then compared
         with the cache, to find missed changes."""
         self._found: set[str] = set()
 
-    async def recall(self, client: Client) -> None:
+    async def preload(self, client: Client) -> None:
         """Load the objects that past events refer to."""
-        self._own = {each.id: each for each in await client.services() if each.spec.standalone}
+        self._standalone = {each.id: each for each in await client.services() if each.spec.standalone}
         self._networks = {each.id: each for each in await client.networks()}
 
-    def cut_off(self) -> None:
+    def mark_disconnected(self) -> None:
         """Record that the leader was lost."""
-        self.cut, self._found = self.begun, set()
+        self.disconnected, self._found = self.synced, set()
 
     def messages(self, event: EventMessage) -> list[Message]:
         """Convert a change to Docker events."""
@@ -45,26 +45,26 @@ class Memory:
             return self._forget_missing(event.time)
         obj, before = unbox(event.object), self._watched.get(event.id)
         if isinstance(obj, Service) and obj.spec.standalone:
-            self._own[obj.id] = obj
+            self._standalone[obj.id] = obj
         if isinstance(obj, Network):
             self._networks[obj.id] = obj
-        if self.cut:
+        if self.disconnected:
             self._found.add(event.id)
-        if event.action == "exists" and self.cut:
+        if event.action == "exists" and self.disconnected:
             now = watched(obj)
             changed = before is None or now != before
             event = replace(event, action="create" if before is None else "update")
-            converted = messages(event, obj, before, self._own, self._networks) if changed else []
+            converted = messages(event, obj, before, self._standalone, self._networks) if changed else []
         elif event.action == "exists":
             converted = []
         else:
-            converted = messages(event, obj, before, self._own, self._networks)
+            converted = messages(event, obj, before, self._standalone, self._networks)
         self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
         if event.action == "remove":
             self._forget(event.id)
-        return [] if self._elsewhere(obj) else converted
+        return [] if self._is_on_other_node(obj) else converted
 
-    def _elsewhere(self, obj: Object) -> bool:
+    def _is_on_other_node(self, obj: Object) -> bool:
         if isinstance(obj, Service) and obj.spec.standalone:
             return self._node not in ("", Container(task=None, service=obj).node)
         return isinstance(obj, Task) and self._node not in ("", obj.node_id)
@@ -75,12 +75,12 @@ class Memory:
         converted = [
             message(kind, "remove", id, {"name": name}, time)
             for id, (kind, name) in ((id, self._names[id]) for id in gone)
-            if kind in NOUNS and id not in self._own
+            if kind in NOUNS and id not in self._standalone
         ]
         for id in gone:
             self._forget(id)
         return converted
 
     def _forget(self, id: str) -> None:
-        for known in (self._watched, self._names, self._own, self._networks):
+        for known in (self._watched, self._names, self._standalone, self._networks):
             known.pop(id, None)

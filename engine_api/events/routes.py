@@ -12,10 +12,10 @@ from contextlib import aclosing, suppress
 from aiohttp import web
 
 from engine_api.events.local_events import KEY
-from engine_api.events.object_cache import Memory
+from engine_api.events.object_cache import ObjectCache
 from engine_api.events.to_json import Message, checked, passes
 from engine_api.http.own_node import own_node
-from engine_api.http.request import Call, Route, begun, caller
+from engine_api.http.request import Call, Route, caller, start_stream
 from pyswarm.client import ending
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
@@ -23,7 +23,7 @@ from pyswarm.remote.resuming import RetryWindow
 
 EARLIEST = 1e-6
 """A timestamp earlier than all events. It is not 0, because 0 means that no past events are wanted."""
-PAST = 30.0
+HISTORY_TIMEOUT = 30.0
 """The maximum number of seconds to wait for the cluster's past events, so that they can be merged in order with the
 events that this process recorded."""
 
@@ -33,7 +33,7 @@ async def events(call: Call) -> web.StreamResponse:
     client that has read the response headers misses no later event."""
     filters = checked(call.filters())
     known, since = call.request.app[KEY], _since(call)
-    if 0 < call.moment("until") < since:
+    if 0 < call.timestamp("until") < since:
         raise Invalid(
             f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
         )
@@ -49,25 +49,25 @@ async def events(call: Call) -> web.StreamResponse:
 
     with known.listen() as local_events:
         past = deque(known.since(since) if since and not stranger else ())
-        replayed, last = asyncio.Event(), (call.moment("until") or math.inf) * 1e9
+        replayed, last = asyncio.Event(), (call.timestamp("until") or math.inf) * 1e9
 
         async def of_clients() -> None:
             with suppress(TimeoutError):
-                async with asyncio.timeout(PAST if past else 0):
+                async with asyncio.timeout(HISTORY_TIMEOUT if past else 0):
                     await replayed.wait()
-            await _until(past, last, write)
+            await _write_history(past, last, write)
             async for message in local_events:
                 if not stranger:
                     await write(message)
 
-        async with aclosing(_of_the_cluster(call, node, replayed)) as changes:
+        async with aclosing(_cluster_events(call, node, replayed)) as changes:
             await anext(changes, None)  # the stream may already have ended
-            response = await begun(call, "application/json")
+            response = await start_stream(call, "application/json")
             async with run_concurrently(of_clients()):
                 async for message in changes:
-                    await _until(past, message["timeNano"], write)
+                    await _write_history(past, message["timeNano"], write)
                     await write(message)
-                await _until(past, last, write)
+                await _write_history(past, last, write)
     await response.write_eof()
     return response
 
@@ -75,29 +75,33 @@ async def events(call: Call) -> web.StreamResponse:
 def _since(call: Call) -> float:
     """Return the time from which past events are wanted, or 0 for none. As with dockerd, `since=0` and an `until`
     without `since` ask for all of them."""
-    return call.moment("since") or (EARLIEST if call.text("since") or call.text("until") else 0.0)
+    return call.timestamp("since") or (EARLIEST if call.text("since") or call.text("until") else 0.0)
 
 
-async def _until(past: deque[Message], moment: float, write: Callable[[Message], Awaitable[None]]) -> None:
+async def _write_history(
+    past: deque[Message], moment: float, write: Callable[[Message], Awaitable[None]]
+) -> None:
     """Write the past events up to `moment` (Unix nanoseconds)."""
     while past and past[0]["timeNano"] <= moment:
         await write(past.popleft())
 
 
-async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:
+async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:
     """Yield the Docker events for the cluster's objects, resuming after leader changes. The first message is empty, and
     marks the point from which no event is missed. If `node` is set, the containers of other nodes are left out. The
     event `replayed` is set once the past events have been yielded."""
-    since, until = _since(call), call.moment("until")
-    memory, retries = Memory(node), RetryWindow()
+    since, until = _since(call), call.timestamp("until")
+    memory, retries = ObjectCache(node), RetryWindow()
     if since:
-        await memory.recall(call.client)
-        memory.begun = True
+        await memory.preload(call.client)
+        memory.synced = True
         yield {}
     while True:
         # The snapshot shows what an update changed; for past events that is unknown.
         source = call.client.events(
-            after=1 if since and not memory.cut else 0, snapshot=not since or memory.cut, marked=True
+            after=1 if since and not memory.disconnected else 0,
+            snapshot=not since or memory.disconnected,
+            marked=True,
         )
         try:
             async with aclosing(
@@ -112,8 +116,8 @@ async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> Asy
             ) as changes:
                 async for event in changes:
                     retries.reset()
-                    if event.action == "synced" and not memory.begun:
-                        memory.begun = True
+                    if event.action == "synced" and not memory.synced:
+                        memory.synced = True
                         yield {}
                         continue
                     converted = memory.messages(event)
@@ -123,7 +127,7 @@ async def _of_the_cluster(call: Call, node: str, replayed: asyncio.Event) -> Asy
                         yield message
             return
         except Unavailable as error:
-            memory.cut_off()
+            memory.mark_disconnected()
             await retries.wait(error)
 
 

@@ -1,5 +1,5 @@
 """Converts cluster changes to Docker events: those of Swarm objects, and container events, which derive from task
-states. Pure."""
+states. Does no I/O."""
 
 from __future__ import annotations
 
@@ -100,9 +100,9 @@ def messages(
         service = (own or {}).get(obj.service_id)
         if is_standalone(obj) and service is None:
             return []  # a leftover task of a container that is already removed
-        return _of_container(event, Container(task=obj, service=service), before, networks or {})
+        return _container_events(event, Container(task=obj, service=service), before, networks or {})
     if isinstance(obj, Service) and obj.spec.standalone:
-        return _of_own(event, obj, before)
+        return _standalone_events(event, obj, before)
     if event.kind not in NOUNS or (isinstance(obj, Network) and event.action == "update"):
         return []
     changes = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
@@ -115,7 +115,7 @@ def messages(
     return [message(event.kind, event.action, event.id, {"name": event.name, **changes}, event.time)]
 
 
-def _of_own(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
+def _standalone_events(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
     """Return the create, rename or destroy event for a standalone container's record."""
     container = Container(task=None, service=service)
     previous = (before or {}).get("name", service.spec.name)
@@ -135,7 +135,7 @@ def _changed(before: Watched, now: Watched) -> dict[str, str]:
     return found
 
 
-def _of_container(
+def _container_events(
     event: EventMessage, container: Container, before: Watched | None, networks: Mapping[str, Network]
 ) -> list[Message]:
     if before is None and event.action == "update":
@@ -152,15 +152,17 @@ def _of_container(
         actions.append(f"health_status: {now['health']}")
     if now["paused"] != previous["paused"] and now["stage"] == "start":
         actions.append("pause" if now["paused"] else "unpause")
-    events = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
+    events = [
+        each for action in actions for each in _with_related_events(container, action, networks, event.time)
+    ]
     if event.action == "remove" and now["stage"] == "start":
-        events += _taken_away(container, networks, event.time, signalled=signalled or "kill" in actions)
+        events += _removal_events(container, networks, event.time, signalled=signalled or "kill" in actions)
     if event.action == "remove" and now["stage"] and container.service is None:
         events.append(container_message(container, "destroy", event.time))
     return events
 
 
-def _taken_away(
+def _removal_events(
     container: Container, networks: Mapping[str, Network], time: float, *, signalled: bool
 ) -> list[Message]:
     """Return the events for a container whose record was removed as it exited, so that its exit code is unknown. The
@@ -170,7 +172,7 @@ def _taken_away(
     signal = SIGKILL if container.service is not None else _stop_signal(container)
     task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
     kill = [] if signalled else [container_message(container, "kill", time, {"signal": f"{signal:d}"})]
-    return [*kill, *_with_causes(replace(container, task=task), "die", networks, time)]
+    return [*kill, *_with_related_events(replace(container, task=task), "die", networks, time)]
 
 
 def _stop_signal(container: Container) -> int:
@@ -182,19 +184,24 @@ def _stop_signal(container: Container) -> int:
     return SIGTERM
 
 
-def _with_causes(
+def _with_related_events(
     container: Container, action: str, networks: Mapping[str, Network], time: float
 ) -> list[Message]:
     """Return a container event, preceded by the volume and network events that go with it."""
     before: list[Message] = []
     if action == "start":
-        before = [*_volumes(container, "mount", time), *_places(container, networks, "connect", time)]
+        before = [*_volumes(container, "mount", time), *_network_events(container, networks, "connect", time)]
     if action == "die":
-        before = [*_places(container, networks, "disconnect", time), *_volumes(container, "unmount", time)]
+        before = [
+            *_network_events(container, networks, "disconnect", time),
+            *_volumes(container, "unmount", time),
+        ]
     return [*before, container_message(container, action, time)]
 
 
-def _places(container: Container, networks: Mapping[str, Network], action: str, time: float) -> list[Message]:
+def _network_events(
+    container: Container, networks: Mapping[str, Network], action: str, time: float
+) -> list[Message]:
     """Return the events for the networks that a container connects to or disconnects from."""
     places = container.task.networks if container.task is not None else ()
     known = [networks[each.network_id] for each in places if each.network_id in networks]
@@ -204,7 +211,7 @@ def _places(container: Container, networks: Mapping[str, Network], action: str, 
 def _volumes(container: Container, action: str, time: float) -> list[Message]:
     """Return the events for the volumes that a container mounts or unmounts."""
     return [
-        message("volume", action, each.source, _mounting(each, container, action), time, "local")
+        message("volume", action, each.source, _mount_attributes(each, container, action), time, "local")
         for each in container.spec.container.mounts
         if each.type == "volume" and each.source
     ]
@@ -215,7 +222,7 @@ def membership(network: Network, container: Container) -> Mapping[str, str]:
     return {"container": container.id, "name": network.spec.name, "type": network.spec.driver.name}
 
 
-def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, str]:
+def _mount_attributes(mount: Mount, container: Container, action: str) -> Mapping[str, str]:
     attributes = {"container": container.id, "driver": "local"}
     if action == "unmount":
         return attributes

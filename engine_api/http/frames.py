@@ -19,7 +19,7 @@ OUTPUTS = {name.encode(): _STREAMS[name] for name in ("stdout", "stderr")}
 def media_type(path: str, *, terminal: bool) -> str:
     """Return the content type for a stream response. Before API version 1.42, multiplexed streams had no type of their
     own."""
-    return RAW if terminal or versions.asked(path) < (1, 42) else MULTIPLEXED
+    return RAW if terminal or versions.requested(path) < (1, 42) else MULTIPLEXED
 
 
 def framed(stream: str, data: bytes) -> bytes:

@@ -10,10 +10,10 @@ from typing import Generic, TypeVarTuple
 
 from aiohttp import web
 
-from engine_api.http.request import Call, begun
+from engine_api.http.request import Call, start_stream
 from pyswarm.docker.container_filters import Place
 
-IN_MEMORY = 1_000
+BATCH_SIZE = 1_000
 """Number of list entries that are cached, sorted and sent at a time."""
 
 Sources = TypeVarTuple("Sources")
@@ -23,19 +23,19 @@ def encoded(entry: object) -> bytes:
     return json.dumps(entry, separators=(",", ":")).encode()
 
 
-def answer_of(entries: Iterable[bytes]) -> web.Response:
+def list_response(entries: Iterable[bytes]) -> web.Response:
     """Return a response with a list of `encoded` entries."""
     return web.Response(body=b"[%b]\n" % b",".join(entries), content_type="application/json")
 
 
-async def sent_in_parts(call: Call, entries: Iterator[bytes]) -> web.StreamResponse:
+async def stream_list(call: Call, entries: Iterator[bytes]) -> web.StreamResponse:
     """Respond with a list of `encoded` entries of any length, streaming it if it is long."""
-    part = list(islice(entries, IN_MEMORY))
-    if len(part) < IN_MEMORY:
-        return answer_of(part)
-    response = await begun(call, "application/json")
+    part = list(islice(entries, BATCH_SIZE))
+    if len(part) < BATCH_SIZE:
+        return list_response(part)
+    response = await start_stream(call, "application/json")
     await response.write(b"[" + b",".join(part))
-    while part := list(islice(entries, IN_MEMORY)):
+    while part := list(islice(entries, BATCH_SIZE)):
         await response.write(b"," + b",".join(part))
     await response.write_eof(b"]\n")
     return response
@@ -47,16 +47,16 @@ class Entries(Generic[*Sources]):
 
     def __init__(self, make: Callable[[*Sources], object]) -> None:
         self._make = make
-        self._known: dict[str, tuple[tuple[*Sources], bytes]] = {}
+        self._cache: dict[str, tuple[tuple[*Sources], bytes]] = {}
 
     def of(self, id: str, *sources: *Sources) -> bytes:
         """Return the JSON-encoded list entry for an object, from the cache if its `sources` are unchanged. The caller
         must not modify `sources` afterwards."""
-        known = self._known.get(id)
+        known = self._cache.get(id)
         if known is None or known[0] != sources:
-            if len(self._known) >= IN_MEMORY:
-                self._known.clear()
-            known = self._known[id] = sources, encoded(self._make(*sources))
+            if len(self._cache) >= BATCH_SIZE:
+                self._cache.clear()
+            known = self._cache[id] = sources, encoded(self._make(*sources))
         return known[1]
 
 
@@ -65,30 +65,32 @@ class Sorted:
     deletes."""
 
     def __init__(self) -> None:
-        self._few: list[tuple[Place, bytes]] = []
-        self._many: sqlite3.Connection | None = None
+        self._in_memory: list[tuple[Place, bytes]] = []
+        self._database: sqlite3.Connection | None = None
 
     def add(self, place: Place, entry: bytes) -> None:
-        self._few.append((place, entry))
-        if len(self._few) >= IN_MEMORY:
-            self._put_away()
+        self._in_memory.append((place, entry))
+        if len(self._in_memory) >= BATCH_SIZE:
+            self._spill()
 
     def __iter__(self) -> Iterator[tuple[Place, bytes]]:
-        if self._many is None:
-            return iter(sorted(self._few))
-        self._put_away()
-        rows = self._many.execute("SELECT at, id, entry FROM entries ORDER BY at, id")
+        if self._database is None:
+            return iter(sorted(self._in_memory))
+        self._spill()
+        rows = self._database.execute("SELECT at, id, entry FROM entries ORDER BY at, id")
         return (((at, id), entry) for at, id, entry in rows)
 
     def close(self) -> None:
-        if self._many is not None:
-            self._many.close()
+        if self._database is not None:
+            self._database.close()
 
-    def _put_away(self) -> None:
-        if self._many is None:
-            self._many = sqlite3.connect("")
-            self._many.execute("CREATE TABLE entries (at REAL, id TEXT, entry BLOB, PRIMARY KEY (at, id))")
-        self._many.executemany(
-            "REPLACE INTO entries VALUES (?, ?, ?)", ((*at, entry) for at, entry in self._few)
+    def _spill(self) -> None:
+        if self._database is None:
+            self._database = sqlite3.connect("")
+            self._database.execute(
+                "CREATE TABLE entries (at REAL, id TEXT, entry BLOB, PRIMARY KEY (at, id))"
+            )
+        self._database.executemany(
+            "REPLACE INTO entries VALUES (?, ?, ?)", ((*at, entry) for at, entry in self._in_memory)
         )
-        self._few.clear()
+        self._in_memory.clear()

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from aiohttp import hdrs, web
 
-KEPT = 4 << 20
+MAX_RECORDED = 4 << 20
 """The maximum number of bytes of an upload that are recorded. The HTTP server stops reading at a fraction of this while
 no handler reads the body."""
 _UPLOAD = b"PUT "
@@ -32,7 +32,7 @@ class Recorder(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self.upload is not None:
             self.upload += data
-            if len(self.upload) > KEPT or not _UPLOAD.startswith(self.upload[: len(_UPLOAD)]):
+            if len(self.upload) > MAX_RECORDED or not _UPLOAD.startswith(self.upload[: len(_UPLOAD)]):
                 self.upload = None
         self._server.data_received(data)
 
@@ -42,9 +42,9 @@ def _recorder(request: web.Request) -> Recorder | None:
     return protocol if isinstance(protocol, Recorder) else None
 
 
-async def answering(request: web.Request, response: web.StreamResponse) -> None:
+async def reset_recording(request: web.Request, response: web.StreamResponse) -> None:
     """Reset the recording before each response, since the next bytes belong to another request. If another process has
-    read the body directly from the socket (see `lent`), close the connection instead."""
+    read the body directly from the socket (see `lend_socket`), close the connection instead."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:
@@ -52,7 +52,7 @@ async def answering(request: web.Request, response: web.StreamResponse) -> None:
 
 
 @contextmanager
-def lent(request: web.Request) -> Generator[tuple[bytes, int] | None]:
+def lend_socket(request: web.Request) -> Generator[tuple[bytes, int] | None]:
     """Let another process read a chunked upload directly from the client's socket. Yields the raw body received so far
     and the descriptor from which to read the rest, or None if the body must be read normally."""
     recorder, transport = _recorder(request), request.transport

@@ -27,7 +27,7 @@ from pyswarm.transport.rpc import Peer
 
 BODY_TIMEOUT = 30.0
 """Seconds that a client has to send a JSON body."""
-_NO = ("", "0", "no", "false", "none")
+_FALSE_VALUES = ("", "0", "no", "false", "none")
 """The values that the Engine API treats as false. Any other value is true."""
 
 Pairs = tuple[tuple[str, str], ...]
@@ -61,10 +61,10 @@ class Call:
         if CLIENT not in self.request:
             sender = caller(self.request)
             own = self.backend.client
-            self.request[CLIENT] = _speaking_for(own, sender) if sender is not None else own
+            self.request[CLIENT] = _client_for(own, sender) if sender is not None else own
         return self.request[CLIENT]
 
-    async def need_administrator(self, what: str) -> None:
+    async def require_admin(self, what: str) -> None:
         """Require the admin role for an action that this process performs itself. Raises PermissionDenied."""
         user = (await self.client.info()).user
         if user is not None and not any(grant.role == "admin" for grant in user.grants):
@@ -84,7 +84,7 @@ class Call:
 
     def flag(self, name: str, default: bool = False) -> bool:
         text = self.request.query.get(name)
-        return default if text is None else text.strip().lower() not in _NO
+        return default if text is None else text.strip().lower() not in _FALSE_VALUES
 
     def number(self, name: str, default: int = 0) -> int:
         text = self.text(name)
@@ -103,16 +103,16 @@ class Call:
                 raise Invalid(f'invalid resize {what} "{text}": value out of range')
         return self.number("h"), self.number("w")
 
-    def moment(self, name: str) -> float:
+    def timestamp(self, name: str) -> float:
         """Return a time parameter in Unix seconds, or 0 if it is not given."""
         return moment(self.text(name), self.backend.clock.now())
 
     async def current(self, cls: type[ObjectT]) -> ObjectT:
         """Fetch the object named in the URL path, and check that the request's `version` parameter matches its current
-        version (see `as_read`)."""
-        return self.as_read(await self.client.get(cls, self.part("id")))
+        version (see `check_version`)."""
+        return self.check_version(await self.client.get(cls, self.part("id")))
 
-    def as_read(self, found: ObjectT) -> ObjectT:
+    def check_version(self, found: ObjectT) -> ObjectT:
         """Return the object if the `version` parameter matches its current version. Raises Invalid or Conflict."""
         version = self.text("version")
         if not version.isdecimal():
@@ -151,16 +151,16 @@ class Call:
         none."""
         return (
             self.request.headers.get("X-Registry-Auth", "")
-            if any(self._packed("X-Registry-Auth").values())
+            if any(self._base64_json("X-Registry-Auth").values())
             else ""
         )
 
     def registry_auths(self) -> Mapping[str, str]:
         """Return the credentials in X-Registry-Config by registry, each in the form of `registry_auth`."""
-        found = self._packed("X-Registry-Config").items()
+        found = self._base64_json("X-Registry-Config").items()
         return {server: registries.header(login) for server, login in found}
 
-    def _packed(self, header: str) -> Mapping[str, Any]:
+    def _base64_json(self, header: str) -> Mapping[str, Any]:
         """Decode a header that holds a base64-encoded JSON object."""
         text = self.request.headers.get(header, "")
         try:
@@ -180,7 +180,7 @@ class Call:
 
 
 @lru_cache(maxsize=64)
-def _speaking_for(own: Client, sender: Peer) -> Client:
+def _client_for(own: Client, sender: Peer) -> Client:
     """Return a control API client that acts as this user. It is the same object for all of the user's requests, so that
     caches keyed by client stay valid."""
     return own.speaking_for(sender)
@@ -238,7 +238,7 @@ class Route:
     handler: Handler
 
 
-def answer(body: object, status: int = 200) -> web.Response:
+def json_response(body: object, status: int = 200) -> web.Response:
     """Return a JSON response. The content type has no charset, because the Docker client treats `application/json;
     charset=utf-8` as plain text."""
     data = json.dumps(body, separators=(",", ":")).encode() + b"\n"
@@ -250,7 +250,7 @@ def done(status: int = 200) -> web.Response:
     return web.Response(status=status)
 
 
-async def begun(call: Call, content_type: str) -> web.StreamResponse:
+async def start_stream(call: Call, content_type: str) -> web.StreamResponse:
     """Start a streaming response. The headers are sent now, so the client knows that the request was accepted however
     late the first data comes."""
     response = web.StreamResponse(headers={"Content-Type": content_type})
@@ -258,6 +258,6 @@ async def begun(call: Call, content_type: str) -> web.StreamResponse:
     return response
 
 
-def refusal(status: int, text: str) -> web.Response:
+def error_response(status: int, text: str) -> web.Response:
     """Return an error response in the format that all clients understand."""
-    return answer({"message": text}, status)
+    return json_response({"message": text}, status)

@@ -19,7 +19,7 @@ from engine_api.http.frames import framed, media_type
 CHUNK = 32 * 1024
 
 
-class Taken(web.StreamResponse):
+class HijackedResponse(web.StreamResponse):
     """The no-op response returned by a handler that has hijacked the connection."""
 
     async def prepare(self, request: BaseRequest) -> AbstractStreamWriter | None:
@@ -41,7 +41,7 @@ class _Raw(asyncio.StreamReaderProtocol):
         self._http_protocol.connection_lost(exc)
 
 
-def take_over(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+def hijack(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Hijack the request's connection from HTTP. Nothing has been sent on it yet."""
     transport = request.transport
     assert isinstance(transport, asyncio.Transport), "a request that is being answered has a connection"
@@ -62,7 +62,7 @@ class Connection:
         otherwise it is framed. Only the `wanted` streams are sent."""
         self._terminal = terminal
         self._wanted = wanted
-        self._reader, self._writer = take_over(request)
+        self._reader, self._writer = hijack(request)
         upgraded = request.headers.get("Upgrade", "").lower() == "tcp"
         kind = media_type(request.path, terminal=terminal)
         status = "101 UPGRADED" if upgraded else "200 OK"
@@ -78,10 +78,10 @@ class Connection:
         """Read from the client. Returns b"" once it has closed its half."""
         return await self._reader.read(CHUNK)
 
-    def close(self) -> Taken:
+    def close(self) -> HijackedResponse:
         """Close the connection, and return the placeholder response that the handler must return."""
         self._writer.close()
-        return Taken()
+        return HijackedResponse()
 
 
 class Socket:

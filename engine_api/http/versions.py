@@ -14,16 +14,16 @@ def text(version: Version) -> str:
     return f"{version[0]}.{version[1]}"
 
 
-def asked(path: str) -> Version:
+def requested(path: str) -> Version:
     """Return the version in a path's prefix, or the newest if it has none."""
     found = re.match(r"/v(\d{1,9})\.(\d{1,9})/", path)
     return (int(found[1]), int(found[2])) if found is not None else NEWEST
 
 
-def refused(path: str) -> str:
+def unsupported_error(path: str) -> str:
     """Return Docker's error for an unsupported version in a path's prefix, or "" if the version is supported or
     absent."""
-    version = asked(path)
+    version = requested(path)
     if version > NEWEST:
         return f"client version {text(version)} is too new. Maximum supported API version is {text(NEWEST)}"
     if version < OLDEST:

@@ -11,9 +11,9 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api.events.local_events import to_image
+from engine_api.events.local_events import publish_image_event
 from engine_api.http.progress import Line, body, stream_progress
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.request import Call, Route, done, json_response
 from engine_api.routes.build_network import joined
 from engine_api.routes.registry import tagged
 from engine_api.structs import platforms
@@ -35,7 +35,7 @@ _DOCKER_ERRORS = (
 )
 """Pairs of a pattern for a buildah error and Docker's equivalent text. buildah's own text would reveal the agent's
 directories."""
-_PLAIN = "\x1b[0m"
+_RESET_COLOR = "\x1b[0m"
 """ANSI sequence that resets the color."""
 _LIMITS = (
     ("cgroupparent", "cgroup-parent"),
@@ -61,9 +61,9 @@ async def build(call: Call) -> web.StreamResponse:
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         id = str(result["id"]).removeprefix("sha256:")
-        to_image(call, "create", id)
+        publish_image_event(call, "create", id)
         for name in asked.tags:
-            to_image(call, "tag", id, familiar(name))
+            publish_image_event(call, "tag", id, familiar(name))
         if call.flag("q"):
             return [{"stream": f"sha256:{id}\n"}]
         lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
@@ -115,7 +115,7 @@ def printed(text: str) -> Line | None:
     if _LAST.match(text):
         return None
     if text.startswith(RED):
-        return {"stream": f"{text}\n{_PLAIN}"}
+        return {"stream": f"{text}\n{_RESET_COLOR}"}
     step = STEP_LINE.match(text)
     return {"stream": f"Step {step[1]} : {step[2]}\n" if step is not None else f"{text}\n"}
 
@@ -189,7 +189,7 @@ async def prune(call: Call) -> web.Response:
         without=meant.without,
     )
     result = await node_client.ask(call.client, asked)
-    return answer({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
+    return json_response({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
 
 
 async def cancel(call: Call) -> web.Response:

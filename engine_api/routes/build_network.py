@@ -20,7 +20,7 @@ from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Network, Service
 from pyswarm.remote import node_client
 
-_USUAL = ("", "default", "bridge", "host", "none")
+_BUILTIN_MODES = ("", "default", "bridge", "host", "none")
 _EMPTY = "FROM scratch\nLABEL pyswarm.for=builds\n"
 _IDLE = ("/sbin/docker-init", "-P")
 """Command of the idle container: the node's init binary, which is mounted into it and waits forever."""
@@ -30,7 +30,7 @@ _IDLE = ("/sbin/docker-init", "-P")
 async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage]:
     """Yield the build request with its `--network` resolved for this manager's node. The result is valid only within
     the context. Raises NotFound for an unknown network or container."""
-    if asked.network in _USUAL:
+    if asked.network in _BUILTIN_MODES:
         yield asked
         return
     here = (await client.info()).node_id
@@ -50,7 +50,7 @@ async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage
 async def _container(client: Client, network: str, node: str) -> AsyncGenerator[str]:
     """Run an idle container on the network, and yield its task id."""
     empty = BuildImage(context="-", dockerfile_inline=_EMPTY)
-    image = f"sha256:{(await node_client.ask(client, empty, data=_nothing()))['id']}"
+    image = f"sha256:{(await node_client.ask(client, empty, data=_empty_archive()))['id']}"
     host = {"NetworkMode": network, "Init": True}
     body = {"Image": image, "Entrypoint": list(_IDLE), "HostConfig": host}
     spec = host_config.service_spec(random_name(RandomIds()), body, node, {})
@@ -63,6 +63,6 @@ async def _container(client: Client, network: str, node: str) -> AsyncGenerator[
             await node_client.ask(client, RemoveImages(references=(image,)))
 
 
-async def _nothing() -> AsyncIterator[bytes]:
+async def _empty_archive() -> AsyncIterator[bytes]:
     """Yield an empty tar archive."""
     yield bytes(10240)

@@ -12,7 +12,7 @@ from engine_api.containers import view
 from engine_api.containers.listing import with_size
 from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import containers
-from engine_api.http.request import Call, Route, answer
+from engine_api.http.request import Call, Route, json_response
 from engine_api.routes.images import with_virtual_size
 from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes
 from pyswarm.errors import Invalid
@@ -57,7 +57,7 @@ async def df(call: Call) -> web.Response:
         found["Volumes"] = [_volume(each, used["volumes"]["sizes"]) for each in listed]
     if "build-cache" in wanted:
         found["BuildCache"] = []
-    return answer(found)
+    return json_response(found)
 
 
 def _volume(volume: Mapping[str, Any], sizes: Mapping[str, int]) -> Mapping[str, Any]:

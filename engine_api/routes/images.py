@@ -12,11 +12,11 @@ from aiohttp import web
 from engine_api import structs
 from engine_api.containers.logs_stats import image_of, no_image, refreshed
 from engine_api.containers.view import Container, containers
-from engine_api.events.local_events import to_image
+from engine_api.events.local_events import publish_image_event
 from engine_api.http import versions
 from engine_api.http.progress import Line, body, sent, stream_progress
-from engine_api.http.request import Call, Route, answer, done
-from engine_api.routes.registry import tagged, tags_here
+from engine_api.http.request import Call, Route, done, json_response
+from engine_api.routes.registry import local_tags, tagged
 from engine_api.structs import platforms
 from engine_api.structs.images import flag
 from pyswarm.api.node_commands import (
@@ -50,7 +50,7 @@ async def ls(call: Call) -> web.Response:
     if name := call.text("filter"):
         pairs = (*pairs, ("reference", name))
     selected = structs.select_images(found, pairs, call.backend.clock.now())
-    return answer([with_virtual_size(call, _summary(each)) for each in selected])
+    return json_response([with_virtual_size(call, _summary(each)) for each in selected])
 
 
 def with_virtual_size(call: Call, image: Image) -> Image:
@@ -58,7 +58,7 @@ def with_virtual_size(call: Call, image: Image) -> Image:
     current = {name: value for name, value in image.items() if name != "VirtualSize"}
     return (
         {**current, "VirtualSize": image.get("Size", 0)}
-        if versions.asked(call.request.path) < (1, 44)
+        if versions.requested(call.request.path) < (1, 44)
         else current
     )
 
@@ -75,7 +75,9 @@ def _summary(found: Image) -> Image:
 async def _name(call: Call) -> str:
     """Resolve the image named in the path. Shorter id prefixes are accepted here than in a service spec."""
     name = call.part("name")
-    if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await tags_here(call, short[1]):
+    if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await local_tags(
+        call, short[1]
+    ):
         here = await node_client.ask(call.client, ListImages(all=True, users=False))
         ids = [each["Id"] for each in here if each["Id"].startswith(f"sha256:{short[1]}")]
         return ids[0] if len(ids) == 1 else name
@@ -96,15 +98,15 @@ async def _inspected(call: Call, name: str) -> Image:
 async def inspect(call: Call) -> web.Response:
     name = await _name(call)
     found = await _inspected(call, name)
-    return answer(
-        with_virtual_size(call, structs.image(found, legacy=versions.asked(call.request.path) < (1, 45)))
+    return json_response(
+        with_virtual_size(call, structs.image(found, legacy=versions.requested(call.request.path) < (1, 45)))
     )
 
 
 async def history(call: Call) -> web.Response:
     name = await _name(call)
     await _inspected(call, name)
-    return answer(await node_client.ask(call.client, ImageHistory(name=name)))
+    return json_response(await node_client.ask(call.client, ImageHistory(name=name)))
 
 
 async def tag(call: Call) -> web.Response:
@@ -114,7 +116,7 @@ async def tag(call: Call) -> web.Response:
     if target.startswith("sha256:"):
         raise Invalid("refusing to create an ambiguous tag using digest algorithm as name")
     await node_client.ask(call.client, TagImage(source=name, target=target))
-    to_image(call, "tag", found["Id"], familiar(target))
+    publish_image_event(call, "tag", found["Id"], familiar(target))
     return done(201)
 
 
@@ -125,16 +127,18 @@ async def remove(call: Call) -> web.Response:
     name = await _name(call)
     image = await _inspected(call, name)
     if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
-        await _refuse_if_awaited(call, name, image)
+        await _refuse_if_used_by_unstarted(call, name, image)
     asked = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
     try:
-        return answer(await node_client.ask(call.client, asked))
+        return json_response(await node_client.ask(call.client, asked))
     except Conflict as error:
-        users = await _users(call, image, await call.client.tasks([("node", call.backend.config.node_id)]))
+        users = await _containers_using(
+            call, image, await call.client.tasks([("node", call.backend.config.node_id)])
+        )
         raise Conflict(_conflict(name, image, users, forced=asked.force) or str(error)) from None
 
 
-async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
+async def _containers_using(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
     """Return this node's containers that use the image, running ones first."""
     found = containers(await call.client.services(), tasks)
     here = [each for each in found if each.node == call.backend.config.node_id]
@@ -163,10 +167,10 @@ def _conflict(name: str, image: Image, users: Sequence[Container], *, forced: bo
     return f"conflict: unable to delete {id[:12]} ({force} be forced) - image is being used by {state} container {user}"
 
 
-async def _refuse_if_awaited(call: Call, name: str, image: Image) -> None:
+async def _refuse_if_used_by_unstarted(call: Call, name: str, image: Image) -> None:
     """Raise Conflict if the image is used by a container that was created but never started. The node cannot check
     this, because it does not know such a container yet."""
-    for each in await _users(call, image, ()):
+    for each in await _containers_using(call, image, ()):
         assert each.service is not None, "without tasks, only standalone containers are found"
         if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:
             raise Conflict(_conflict(name, image, (each,)))
@@ -193,7 +197,7 @@ async def prune(call: Call) -> web.Response:
     deleted: list[Mapping[str, str]] = []
     for id in (f"sha256:{each}" for each in result["deleted"]):
         deleted += [*({"Untagged": name} for name in names.get(id, ())), {"Deleted": id}]
-    return answer({"ImagesDeleted": deleted or None, "SpaceReclaimed": result["reclaimed"]})
+    return json_response({"ImagesDeleted": deleted or None, "SpaceReclaimed": result["reclaimed"]})
 
 
 # ------------------------------------------------------------------------------------------- archives
@@ -202,12 +206,12 @@ async def prune(call: Call) -> web.Response:
 async def _archive(call: Call, names: Sequence[str]) -> web.StreamResponse:
     if not names:
         raise Invalid("specify at least one image")
-    names = [tag for name in names for tag in await tags_here(call, name) or [name]]
+    names = [tag for name in names for tag in await local_tags(call, name) or [name]]
     saved = [(await _inspected(call, name))["Id"] for name in names]
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
     response = await sent(call, response, SaveImages(references=tuple(names)))
     for id in saved:
-        to_image(call, "save", id)
+        publish_image_event(call, "save", id)
     return response
 
 
@@ -237,7 +241,7 @@ async def load(call: Call) -> web.StreamResponse:
     )
     for name in names:
         with suppress(NotFound):  # removed in the meantime
-            to_image(call, "load", (await _inspected(call, name))["Id"])
+            publish_image_event(call, "load", (await _inspected(call, name))["Id"])
     return response
 
 

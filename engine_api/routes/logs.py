@@ -9,7 +9,7 @@ from urllib.parse import quote_plus
 from aiohttp import web
 
 from engine_api.http.frames import HEAD, OUTPUTS, framed, media_type
-from engine_api.http.request import Call, begun
+from engine_api.http.request import Call, start_stream
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import LONGEST_LINE
 from pyswarm.clock import rfc3339_nanos
@@ -31,14 +31,14 @@ def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...
         tasks=tasks,
         follow=call.flag("follow"),
         tail=int(tail) if tail.isdecimal() else -1,  # as in Docker, any other value means all
-        since=call.moment("since"),
-        until=call.moment("until"),
+        since=call.timestamp("since"),
+        until=call.timestamp("until"),
         stdout=stdout,
         stderr=stderr,
     )
 
 
-HELD = 64 * 1024
+BUFFER_SIZE = 64 * 1024
 """Bytes of a log that are buffered before the response starts."""
 
 
@@ -50,27 +50,27 @@ async def stream(
     tasks are the successive runs of one standalone container: a line then never continues from one task to the next,
     and `details` describes that container."""
     kind = media_type(call.request.path, terminal=tty)
-    response = await begun(call, kind) if wanted.follow else None
+    response = await start_stream(call, kind) if wanted.follow else None
     warnings: list[str] = []
     held = bytearray()
     try:
-        async for data in _shown(call, wanted, warnings, tty=tty, runs=runs, own=details):
+        async for data in _output_chunks(call, wanted, warnings, tty=tty, runs=runs, own=details):
             held += data
-            if response is not None or len(held) > HELD:
-                response = response or await begun(call, kind)
+            if response is not None or len(held) > BUFFER_SIZE:
+                response = response or await start_stream(call, kind)
                 await response.write(bytes(held))
                 held.clear()
     except PyswarmError as error:
         warnings.append(str(error))
     if warnings and not tty:
         held += framed("error", (INCOMPLETE + "; ".join(warnings) + "\n").encode())
-    response = response or await begun(call, kind)
+    response = response or await start_stream(call, kind)
     await response.write(bytes(held))
     await response.write_eof()
     return response
 
 
-async def _shown(
+async def _output_chunks(
     call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, own: str
 ) -> AsyncIterator[bytes]:
     """Yield the data to send to the client, one or many lines at a time."""
@@ -105,14 +105,14 @@ class Lines:
 
     def __init__(self, tty: bool) -> None:
         self._tty = tty
-        self._begun: dict[tuple[str, str], bytes] = {}
+        self._partial: dict[tuple[str, str], bytes] = {}
 
     def of(self, message: LogMessage) -> bytes:
         if not message.lines:
-            return self._piece(message.task_id, message.stream, message.data)
+            return self._add_fragment(message.task_id, message.stream, message.data)
         # A long log passes millions of lines through here, so the work per line is kept minimal.
         parts: list[bytes] = []
-        add, begun, tty = parts.append, self._begun, self._tty
+        add, begun, tty = parts.append, self._partial, self._tty
         for line in message.lines.split(b"\n"):
             fields = line.split(b" ", 3)
             if len(fields) < 4 or fields[1] not in OUTPUTS:
@@ -120,7 +120,7 @@ class Lines:
             _, stream, tag, text = fields
             if begun or tag != b"F":
                 data = text if tag[:1] == b"P" else text + b"\n"
-                add(self._piece(message.task_id, stream.decode(), data))
+                add(self._add_fragment(message.task_id, stream.decode(), data))
                 continue
             if not tty:
                 add(HEAD.pack(OUTPUTS[stream], len(text) + 1))
@@ -128,18 +128,18 @@ class Lines:
             add(b"\n")
         return b"".join(parts)
 
-    def _piece(self, task_id: str, stream: str, data: bytes) -> bytes:
+    def _add_fragment(self, task_id: str, stream: str, data: bytes) -> bytes:
         """Return the whole log line if this fragment completes one, or nothing if the line continues."""
-        data = self._begun.pop((task_id, stream), b"") + data
+        data = self._partial.pop((task_id, stream), b"") + data
         if data[-1:] == b"\n" or len(data) > LONGEST_LINE:
             return data if self._tty else framed(stream, data)
-        self._begun[task_id, stream] = data
+        self._partial[task_id, stream] = data
         return b""
 
     def rest(self) -> bytes:
         """Return the lines that were never completed."""
         return b"".join(
-            data if self._tty else framed(stream, data) for (_, stream), data in self._begun.items()
+            data if self._tty else framed(stream, data) for (_, stream), data in self._partial.items()
         )
 
 

@@ -12,8 +12,8 @@ from aiohttp import web
 from engine_api import structs
 from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.containers.view import Container, containers, endpoints
-from engine_api.http.request import Call, Pairs, Route, answer, done
-from engine_api.routes.swarm import NOT_IN_ONE, has_left
+from engine_api.http.request import Call, Pairs, Route, done, json_response
+from engine_api.routes.swarm import NOT_IN_SWARM, has_left
 from engine_api.structs.fields import as_object
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.names import part_of
@@ -22,25 +22,32 @@ from pyswarm.errors import AlreadyExists, Conflict, InUse, NotFound, PermissionD
 from pyswarm.objects import Network
 from pyswarm.specs import Driver, NetworkSpec
 
-OWN = {
+HOST_AND_NONE = {
     name: Network(id=name, spec=NetworkSpec(name=name, driver=Driver(name=driver), scope="local"))
     for name, driver in (("host", "host"), ("none", "null"))
 }
 """The predefined networks `host` and `none`. Clients look them up before using them in a service."""
-PREDEFINED = (*OWN, DEFAULT_NETWORK)
+PREDEFINED = (*HOST_AND_NONE, DEFAULT_NETWORK)
 
 
 async def ls(call: Call) -> web.Response:
     filters = call.filters()
     kinds = tuple(pair for pair in filters if pair[0] in ("driver", "scope"))
     others = tuple(pair for pair in filters if pair not in kinds)
-    found = [each for each in map(_seen, await call.client.networks(others)) if _fits(each, kinds)]
-    return answer(
-        [structs.network(each) for each in (*found, *(n for n in OWN.values() if _fits(n, filters)))]
+    found = [
+        each
+        for each in map(_as_docker_network, await call.client.networks(others))
+        if _matches_filters(each, kinds)
+    ]
+    return json_response(
+        [
+            structs.network(each)
+            for each in (*found, *(n for n in HOST_AND_NONE.values() if _matches_filters(n, filters)))
+        ]
     )
 
 
-def _seen(network: Network, scope: str = "local") -> Network:
+def _as_docker_network(network: Network, scope: str = "local") -> Network:
     """Return the network as Docker's clients expect it. The default network spans the cluster, but is presented as the
     default bridge."""
     if network.spec.name != DEFAULT_NETWORK:
@@ -53,7 +60,7 @@ def _seen(network: Network, scope: str = "local") -> Network:
     )
 
 
-def _fits(own: Network, filters: Pairs) -> bool:
+def _matches_filters(own: Network, filters: Pairs) -> bool:
     """Return whether a predefined network, which has no labels, passes the filters."""
     facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
     return met(
@@ -64,11 +71,13 @@ def _fits(own: Network, filters: Pairs) -> bool:
 
 async def inspect(call: Call) -> web.Response:
     name, scope = call.part("id"), call.text("scope")
-    if name in OWN:
+    if name in HOST_AND_NONE:
         # With the swarm scope, these are the networks that services attach to.
-        found = replace(OWN[name], spec=replace(OWN[name].spec, scope=scope or "local"))
+        found = replace(HOST_AND_NONE[name], spec=replace(HOST_AND_NONE[name].spec, scope=scope or "local"))
     else:
-        found = _seen(await call.client.get(Network, name), "swarm" if scope == "swarm" else "local")
+        found = _as_docker_network(
+            await call.client.get(Network, name), "swarm" if scope == "swarm" else "local"
+        )
     # Services can use any network, so all count as swarm-scoped
     if scope not in ("", "swarm", found.spec.scope):
         raise NotFound(f"network {name} not found in the scope {scope}: its scope is {found.spec.scope}")
@@ -76,7 +85,7 @@ async def inspect(call: Call) -> web.Response:
     on_it = None
     if call.flag("verbose"):
         on_it = structs.network_services(found, services, tasks, await call.client.nodes())
-    return answer(
+    return json_response(
         {**structs.network(found, on_it), "Containers": _members(found, containers(services, tasks))}
     )
 
@@ -108,14 +117,14 @@ async def create(call: Call) -> web.Response:
     spec = structs.network_spec({**body, "Driver": driver, "Scope": scope})
     if body.get("EnableIPv6") is None and any(":" in pool.subnet for pool in spec.ipam):
         spec = replace(spec, enable_ipv6=True)
-    if any(own.spec.driver.name == driver for own in OWN.values()):
+    if any(own.spec.driver.name == driver for own in HOST_AND_NONE.values()):
         raise PermissionDenied(f'only one instance of "{driver}" network is allowed')
     if driver == "overlay" and await has_left(call):
-        raise PermissionDenied(NOT_IN_ONE)
+        raise PermissionDenied(NOT_IN_SWARM)
     if spec.name in (*PREDEFINED, "default"):
         raise PermissionDenied(f"operation is not permitted on predefined {spec.name} network")
     try:
-        return answer({"Id": (await call.client.create(spec)).id, "Warning": ""}, 201)
+        return json_response({"Id": (await call.client.create(spec)).id, "Warning": ""}, 201)
     except AlreadyExists:
         raise AlreadyExists(f"network with name {spec.name} already exists") from None
 
@@ -145,7 +154,7 @@ async def prune(call: Call) -> web.Response:
             with suppress(Conflict, NotFound):  # used or removed since it was listed
                 await call.client.remove("network", found.id)
                 removed.append(found.spec.name)
-    return answer({"NetworksDeleted": removed or None})
+    return json_response({"NetworksDeleted": removed or None})
 
 
 ROUTES = (

@@ -8,20 +8,20 @@ from typing import Any
 from aiohttp import web
 
 from engine_api import structs
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.request import Call, Route, done, json_response
 from engine_api.structs.issuers import with_issuer
 from pyswarm.objects import Node
 
 
 async def ls(call: Call) -> web.Response:
-    return answer([_shown(each) for each in await call.client.nodes(call.filters())])
+    return json_response([_node_json(each) for each in await call.client.nodes(call.filters())])
 
 
 async def inspect(call: Call) -> web.Response:
-    return answer(_shown(await call.client.get(Node, call.part("id"))))
+    return json_response(_node_json(await call.client.get(Node, call.part("id"))))
 
 
-def _shown(node: Node) -> Mapping[str, Any]:
+def _node_json(node: Node) -> Mapping[str, Any]:
     shown = structs.node(node)
     description = shown["Description"]
     return {**shown, "Description": {**description, "TLSInfo": with_issuer(description["TLSInfo"])}}

@@ -11,9 +11,9 @@ from typing import Any
 from aiohttp import web
 
 from engine_api import structs
-from engine_api.events.local_events import to_image
+from engine_api.events.local_events import publish_image_event
 from engine_api.http.progress import Line, body, lines, stream, stream_progress
-from engine_api.http.request import Call, Route, answer, refusal
+from engine_api.http.request import Call, Route, error_response, json_response
 from engine_api.structs import platforms
 from pyswarm.api.node_commands import (
     CheckLogin,
@@ -60,8 +60,8 @@ class LayerStatuses:
     """Docker's status texts for a layer transfer, in order."""
 
     waiting: str
-    moving: str
-    there: str
+    transferring: str
+    exists: str
     done: str
 
 
@@ -73,7 +73,7 @@ class Layers:
     """Tracks the transfer of one image's layers."""
 
     def __init__(self, words: LayerStatuses) -> None:
-        self._words = words
+        self._statuses = words
         self._open: dict[str, None] = {}
         """The layers that have been announced but are not complete."""
 
@@ -85,18 +85,18 @@ class Layers:
         id, state = found.groups()
         if state.startswith(("done", "skipped")):
             self._open.pop(id, None)
-            return _layer(id, self._words.done if state.startswith("done") else self._words.there)
+            return _layer(id, self._statuses.done if state.startswith("done") else self._statuses.exists)
         known = id in self._open
         self._open[id] = None
         amounts = _BYTES.search(state)
         if not known or amounts is None:
-            return None if known else _layer(id, self._words.waiting)
+            return None if known else _layer(id, self._statuses.waiting)
         current, total = (_bytes(*amounts.group(n, n + 1)) for n in (1, 3))
-        return _layer(id, self._words.moving, current, total)
+        return _layer(id, self._statuses.transferring, current, total)
 
     def rest(self) -> list[Line]:
         """Return the progress lines that mark all remaining layers as complete."""
-        return [_layer(id, self._words.done) for id in self._open]
+        return [_layer(id, self._statuses.done) for id in self._open]
 
 
 def _layer(id: str, status: str, current: int = 0, total: int = 0) -> Line:
@@ -125,15 +125,15 @@ async def create(call: Call) -> web.StreamResponse:
     if not name:
         raise Invalid("specify an image to pull (fromImage) or an archive to import (fromSrc)")
     if tag or _is_tagged(name):
-        return await _streamed(call, _pulled(call, tagged(name, tag), auth, platform))
+        return await _stream_lines(call, _pull_lines(call, tagged(name, tag), auth, platform))
 
     async def everything() -> AsyncGenerator[Line]:
         for each in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
-            async with aclosing(_pulled(call, tagged(name, each), auth, platform)) as found:
+            async with aclosing(_pull_lines(call, tagged(name, each), auth, platform)) as found:
                 async for line in found:
                     yield line
 
-    return await _streamed(call, everything())
+    return await _stream_lines(call, everything())
 
 
 async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
@@ -148,7 +148,7 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
     data = body(call) if source == "-" else None
 
     def last(result: Mapping[str, Any]) -> list[Line]:
-        to_image(call, "import", result["id"])
+        publish_image_event(call, "import", result["id"])
         return [{"status": f"sha256:{result['id']}"}]
 
     return await stream_progress(
@@ -159,7 +159,7 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
     )
 
 
-async def _pulled(call: Call, reference: str, auth: str, platform: str) -> AsyncGenerator[Line]:
+async def _pull_lines(call: Call, reference: str, auth: str, platform: str) -> AsyncGenerator[Line]:
     wanted, layers = parse(reference), Layers(PULL)
     asked = PullImage(reference=reference, auth=auth, platform=platform, bars=True)
     begun: Line = {"status": f"Pulling from {wanted.path}", "id": wanted.digest or wanted.tag}
@@ -177,7 +177,7 @@ async def _pulled(call: Call, reference: str, auth: str, platform: str) -> Async
         try:
             return await node_client.ask(call.client, asked, say=say)
         except (NotFound, PermissionDenied) as error:
-            raise _not_pulled(reference, error, anonymous=not auth) from None
+            raise _pull_error(reference, error, anonymous=not auth) from None
 
     async with aclosing(lines(pull, layers.line, last)) as found:
         async for line in found:
@@ -187,7 +187,7 @@ async def _pulled(call: Call, reference: str, auth: str, platform: str) -> Async
             yield line
 
 
-def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
+def _pull_error(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
     """Reword a pull error to the text by which Docker's clients recognize a missing image. To anonymous users,
     registries report a missing repository like a private one."""
     if isinstance(error, PermissionDenied) and anonymous:
@@ -203,7 +203,7 @@ def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> Pysw
 # ------------------------------------------------------------------------------------------- push
 
 
-async def tags_here(call: Call, name: str) -> list[str]:
+async def local_tags(call: Call, name: str) -> list[str]:
     """Return the name itself if it has a tag, and otherwise all local tags of that repository."""
     if _is_tagged(name):
         return [name]
@@ -214,7 +214,7 @@ async def tags_here(call: Call, name: str) -> list[str]:
 async def push(call: Call) -> web.StreamResponse:
     """Push a tag or, without one, all local tags of the repository."""
     name, auth = call.part("name"), call.registry_auth()
-    chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await tags_here(call, name)
+    chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await local_tags(call, name)
     repository = parse(name).repository
     if wanted := platforms.read(call.texts("platform")):
         for reference in chosen:
@@ -227,14 +227,14 @@ async def push(call: Call) -> web.StreamResponse:
         if not chosen:
             raise Invalid(f"An image does not exist locally with the tag: {name}")
         for reference in chosen:
-            async with aclosing(_pushed(call, reference, auth)) as found:
+            async with aclosing(_push_lines(call, reference, auth)) as found:
                 async for line in found:
                     yield line
 
-    return await _streamed(call, everything())
+    return await _stream_lines(call, everything())
 
 
-def _pushed(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
+def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
     layers, asked = Layers(PUSH), PushImage(reference=reference, auth=auth, bars=True)
 
     def last(result: Mapping[str, Any]) -> list[Line]:
@@ -248,7 +248,7 @@ def _pushed(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
     return lines(lambda say: node_client.ask(call.client, asked, say=say), layers.line, last)
 
 
-async def _streamed(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
+async def _stream_lines(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
     return await stream(call, found, lambda text: text.replace("`pyswarm login", "`docker login"))
 
 
@@ -260,7 +260,7 @@ async def inspect(call: Call) -> web.Response:
     service's image."""
     # Clients expand short names, but an image built in the cluster is stored under its short name.
     asked = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
-    return answer(await node_client.ask(call.client, asked))
+    return json_response(await node_client.ask(call.client, asked))
 
 
 async def search(call: Call) -> web.Response:
@@ -269,12 +269,12 @@ async def search(call: Call) -> web.Response:
     if not 1 <= limit <= 100:
         raise Invalid(f"limit {limit} is outside the range of [1, 100]")
     asked = SearchImages(term=call.text("term"), limit=limit, auth=call.registry_auth())
-    checks = [_searched(name, value) for name, value in call.filters()]
+    checks = [_search_filter(name, value) for name, value in call.filters()]
     found = await node_client.ask(call.client, asked)
-    return answer([each for each in found if all(passes(each) for passes in checks)])
+    return json_response([each for each in found if all(passes(each) for passes in checks)])
 
 
-def _searched(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
+def _search_filter(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
     """Return the predicate for one of Docker's search filters. Raises Invalid."""
     if name == "stars" and value.isdecimal():
         return lambda found: int(found.get("star_count") or 0) >= int(value)
@@ -295,8 +295,8 @@ async def login(call: Call) -> web.Response:
     try:
         await node_client.ask(call.client, asked)
     except PermissionDenied:
-        return refusal(401, "unauthorized: incorrect username or password")
-    return answer({"Status": "Login Succeeded", "IdentityToken": user.identity_token})
+        return error_response(401, "unauthorized: incorrect username or password")
+    return json_response({"Status": "Login Succeeded", "IdentityToken": user.identity_token})
 
 
 ROUTES = (

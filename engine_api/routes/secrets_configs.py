@@ -9,7 +9,7 @@ from typing import Generic, Literal, TypeVar
 from aiohttp import web
 
 from engine_api import structs
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.request import Call, Route, done, json_response
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import ConfigSpec, SecretSpec
@@ -31,13 +31,13 @@ class Payload(Generic[T]):
         names = {value for key, value in pairs if key == "names"}
         answered = await call.client.list(self.kind, [pair for pair in pairs if pair[0] != "names"])
         found: tuple[T, ...] = getattr(answered, f"{self.kind}s")
-        return answer([self.show(each) for each in found if not names or each.spec.name in names])
+        return json_response([self.show(each) for each in found if not names or each.spec.name in names])
 
     async def create(self, call: Call) -> web.Response:
-        return answer({"ID": (await call.client.create(self.read(await call.body()))).id}, 201)
+        return json_response({"ID": (await call.client.create(self.read(await call.body()))).id}, 201)
 
     async def inspect(self, call: Call) -> web.Response:
-        return answer(self.show(await call.client.get(self.cls, call.part("id"))))
+        return json_response(self.show(await call.client.get(self.cls, call.part("id"))))
 
     async def update(self, call: Call) -> web.Response:
         """Update a secret or config. Only its labels can change."""

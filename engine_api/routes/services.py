@@ -9,8 +9,8 @@ from aiohttp import web
 
 from engine_api import structs
 from engine_api.containers.host_config import DEFAULT_NETWORK
-from engine_api.http.lists import Entries, answer_of
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.lists import Entries, list_response
+from engine_api.http.request import Call, Route, done, json_response
 from engine_api.routes import logs
 from engine_api.structs.fields import as_choice
 from pyswarm.clock import RandomIds
@@ -24,8 +24,8 @@ from pyswarm.status.replica_counts import ServiceCounts
 
 async def ls(call: Call) -> web.Response:
     """List services, omitting those that represent standalone containers."""
-    (listed, counts), usual = await both(_listed(call), _usual(call))
-    return answer_of(
+    (listed, counts), usual = await both(_listed(call), _default_attachment(call))
+    return list_response(
         _ENTRY_CACHE.of(each.id, each, usual, counts.get(each.id))
         for each in listed
         if not each.spec.standalone
@@ -42,34 +42,36 @@ async def _listed(call: Call) -> tuple[Sequence[Service], Mapping[str, ServiceCo
 def _entry(
     service: Service, usual: tuple[NetworkAttachmentSpec, ...], counts: ServiceCounts | None
 ) -> object:
-    return structs.service(_seen(service, usual), counts=counts)
+    return structs.service(_without_default_network(service, usual), counts=counts)
 
 
 _ENTRY_CACHE = Entries(_entry)
 
 
-async def _found(call: Call) -> Service:
-    return _no_container(await call.client.get(Service, call.part("id")))
+async def _find_service(call: Call) -> Service:
+    return _reject_standalone(await call.client.get(Service, call.part("id")))
 
 
-def _no_container(service: Service) -> Service:
+def _reject_standalone(service: Service) -> Service:
     if service.spec.standalone:
         raise NotFound(f"service {service.spec.name} not found")
     return service
 
 
 async def inspect(call: Call) -> web.Response:
-    service, usual = await both(_found(call), _usual(call))
-    return answer(structs.service(_seen(service, usual), defaults=call.flag("insertDefaults")))
+    service, usual = await both(_find_service(call), _default_attachment(call))
+    return json_response(
+        structs.service(_without_default_network(service, usual), defaults=call.flag("insertDefaults"))
+    )
 
 
-async def _usual(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
+async def _default_attachment(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
     """Return the default network attachment, which the managers give a service that specifies none."""
     found = await call.client.networks([("name", DEFAULT_NETWORK)])
     return tuple(NetworkAttachmentSpec(target=each.id) for each in found if each.spec.name == DEFAULT_NETWORK)
 
 
-def _seen(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
+def _without_default_network(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
     """Hide the default network attachment, because clients compare the spec with what they requested."""
     if service.spec.task.networks != usual:
         return service
@@ -81,24 +83,24 @@ async def create(call: Call) -> web.Response:
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
     made = await call.client.create(spec)
-    return answer({"ID": made.id, "Warnings": None}, 201)
+    return json_response({"ID": made.id, "Warnings": None}, 201)
 
 
 async def update(call: Call) -> web.Response:
     """Write a new spec, or roll back to the previous one (`rollback=previous`)."""
-    service = _no_container(await call.current(Service))
+    service = _reject_standalone(await call.current(Service))
     rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
     login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
     if rollback == "previous":
         await call.client.rollback(service)
-        return answer({"Warnings": None})
+        return json_response({"Warnings": None})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
     same = spec.task.container.image == service.spec.task.container.image
     await call.client.update(
         service, spec, resolve_image="never" if same else "always", previous_login=login != "spec"
     )
-    return answer({"Warnings": None})
+    return json_response({"Warnings": None})
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
@@ -107,12 +109,12 @@ def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
 
 
 async def remove(call: Call) -> web.Response:
-    await call.client.remove("service", (await _found(call)).id)
+    await call.client.remove("service", (await _find_service(call)).id)
     return done()
 
 
 async def show_logs(call: Call) -> web.StreamResponse:
-    service = await _found(call)
+    service = await _find_service(call)
     wanted = logs.request(call, services=(service.id,))
     return await logs.stream(call, wanted, tty=service.spec.task.container.tty)
 

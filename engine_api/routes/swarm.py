@@ -9,7 +9,7 @@ from aiohttp import web
 
 from engine_api import structs
 from engine_api.containers.watch import removal
-from engine_api.http.request import Call, Route, answer, done, refusal
+from engine_api.http.request import Call, Route, done, error_response, json_response
 from engine_api.structs.fields import as_choice, as_object
 from engine_api.structs.issuers import with_issuer
 from pyswarm.api import RotateRequest
@@ -18,7 +18,7 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Cluster
 from pyswarm.specs import INGRESS, NodeSpec
 
-IN_A_SWARM = (
+ALREADY_IN_SWARM = (
     "This node is already part of a swarm. Use `pyswarm leave` on this machine to leave it, and `pyswarm init` or "
     "`pyswarm join` to start or join another one."
 )
@@ -36,24 +36,24 @@ LAST_MANAGER = (
     "You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager "
     "erases all current state of the swarm. Use `--force` to ignore this message."
 )
-NOT_IN_ONE = (
+NOT_IN_SWARM = (
     'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm '
     "and try again."
 )
-WITHOUT_ONE = ("/swarm/init", "/swarm/join", "/swarm/leave")
-OF_A_SWARM = ("swarm", "services", "tasks", "nodes", "secrets", "configs")
+MEMBERSHIP_ROUTES = ("/swarm/init", "/swarm/join", "/swarm/leave")
+SWARM_RESOURCES = ("swarm", "services", "tasks", "nodes", "secrets", "configs")
 
 
 async def inspect(call: Call) -> web.Response:
     tokens = await call.client.join_tokens()
     cluster = await call.client.get(Cluster, "")
     shown = structs.cluster(cluster, join_tokens=(tokens.worker, tokens.manager))
-    return answer({**shown, "TLSInfo": with_issuer(shown["TLSInfo"])})
+    return json_response({**shown, "TLSInfo": with_issuer(shown["TLSInfo"])})
 
 
 async def update(call: Call) -> web.Response:
     """Update the settings, and rotate the root CA, the join tokens or the unlock key if requested."""
-    cluster = call.as_read(await call.client.get(Cluster, ""))
+    cluster = call.check_version(await call.client.get(Cluster, ""))
     body = await call.body()
     spec = structs.cluster_spec(body, cluster.spec)
     root = structs.new_root(body, cluster.spec)
@@ -74,7 +74,7 @@ async def update(call: Call) -> web.Response:
 
 
 async def unlock_key(call: Call) -> web.Response:
-    return answer({"UnlockKey": await call.client.unlock_key()})
+    return json_response({"UnlockKey": await call.client.unlock_key()})
 
 
 async def unlock(call: Call) -> web.Response:
@@ -85,15 +85,15 @@ async def unlock(call: Call) -> web.Response:
 async def join(call: Call) -> web.Response:
     """Refuse `docker swarm join`. While the node is in a swarm, the status is 503, as in Docker. A node that has left
     its swarm can only start a new one."""
-    return refusal(501, JOIN) if await has_left(call) else refusal(503, IN_A_SWARM)
+    return error_response(501, JOIN) if await has_left(call) else error_response(503, ALREADY_IN_SWARM)
 
 
 # ------------------------------------------------------------------------------------------- leaving, starting anew
 
 
-def needs_one(route: Route) -> bool:
+def needs_swarm(route: Route) -> bool:
     """Return whether the route is available only while the node is in a swarm."""
-    return route.path.split("/")[1] in OF_A_SWARM and route.path not in WITHOUT_ONE
+    return route.path.split("/")[1] in SWARM_RESOURCES and route.path not in MEMBERSHIP_ROUTES
 
 
 async def has_left(call: Call) -> bool:
@@ -105,27 +105,27 @@ async def leave(call: Call) -> web.Response:
     """On a node created with `init --docker-swarm`, delete everything that belongs to the swarm. Standalone containers
     remain, as does the underlying cluster."""
     if not call.backend.config.docker_swarm:
-        return refusal(501, LEAVE)
+        return error_response(501, LEAVE)
     if await has_left(call):
-        return refusal(503, "This node is not part of a swarm")
+        return error_response(503, "This node is not part of a swarm")
     if len(await call.client.nodes()) > 1:
-        return refusal(501, f"other machines are in this swarm: {LEAVE}")
+        return error_response(501, f"other machines are in this swarm: {LEAVE}")
     if not call.flag("force"):
-        return refusal(503, LAST_MANAGER)
-    await _forget_everything(call.client)
+        return error_response(503, LAST_MANAGER)
+    await _remove_swarm_objects(call.client)
     cluster = await call.client.get(Cluster, "")
     await call.client.update(cluster, replace(cluster.spec, left=True))
     return done()
 
 
-async def _forget_everything(client: Client) -> None:
+async def _remove_swarm_objects(client: Client) -> None:
     services = [each for each in await client.services() if not each.spec.standalone]
     for service in services:
         with suppress(NotFound):
             await client.remove("service", service.id)
     for service in services:
         await removal(client, service)
-    await _begin_as(client, NodeSpec(role="manager"))  # a drained node would start no containers
+    await _set_node_spec(client, NodeSpec(role="manager"))  # a drained node would start no containers
     for secret in await client.secrets():
         await client.remove("secret", secret.id)
     for config in await client.configs():
@@ -136,7 +136,7 @@ async def _forget_everything(client: Client) -> None:
             await client.remove("network", network.id)
 
 
-async def _begin_as(client: Client, spec: NodeSpec) -> None:
+async def _set_node_spec(client: Client, spec: NodeSpec) -> None:
     """Replace the spec of the swarm's only node."""
     for node in await client.nodes():
         if node.spec != spec:
@@ -153,16 +153,16 @@ async def init(call: Call) -> web.Response:
     the tokens, since the single manager already has quorum."""
     body = as_object(await call.body(), "body")
     if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
-        return refusal(503, IN_A_SWARM)
+        return error_response(503, ALREADY_IN_SWARM)
     cluster = await call.client.get(Cluster, "")
     availability = as_choice(body.get("Availability"), "Availability", ("active", "pause", "drain"), "active")
     if cluster.spec.left:
         await call.client.update(cluster, structs.new_cluster_spec(body, cluster.spec))
-        await _begin_as(call.client, NodeSpec(role="manager", availability=availability))
+        await _set_node_spec(call.client, NodeSpec(role="manager", availability=availability))
     if not any(network.spec.ingress for network in await call.client.networks()):
         await call.client.create(INGRESS)
     await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True))
-    return answer(call.backend.config.node_id)
+    return json_response(call.backend.config.node_id)
 
 
 ROUTES = (

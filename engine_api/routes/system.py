@@ -13,7 +13,7 @@ from engine_api import structs
 from engine_api.containers.view import containers
 from engine_api.http import versions
 from engine_api.http.own_node import own_node
-from engine_api.http.request import Call, Route, answer, refusal
+from engine_api.http.request import Call, Route, error_response, json_response
 from engine_api.routes.swarm import has_left
 from engine_api.structs.issuers import with_issuer
 from pyswarm import __version__
@@ -42,7 +42,7 @@ async def version(call: Call) -> web.Response:
         "KernelVersion": kernel,
         "Os": "linux",
     }
-    return answer(
+    return json_response(
         {
             "Platform": {"Name": "pyswarm"},
             "Components": [{"Name": "Engine", "Version": __version__, "Details": details}],
@@ -60,7 +60,7 @@ async def info(call: Call) -> web.Response:
     if call.backend.locked:
         config = call.backend.config
         alone = InfoResponse(version=__version__, node_id=config.node_id, node_addr=config.advertise_addr)
-        return answer(structs.info(alone, None, "locked", manager=False))
+        return json_response(structs.info(alone, None, "locked", manager=False))
     found = await call.client.info()
     node = await own_node(call)
     own = await call.client.get(Node, node or "self")
@@ -80,7 +80,7 @@ async def info(call: Call) -> web.Response:
     shown |= {"Runtimes": {runtime: {"path": runtime}}, "DefaultRuntime": runtime}
     if shown["CgroupVersion"] != "2":
         shown["CgroupVersion"] = "1"  # Docker has no hybrid mode, which uses v1 controllers
-    return answer({**shown, "SystemTime": rfc3339(call.backend.clock.now())})
+    return json_response({**shown, "SystemTime": rfc3339(call.backend.clock.now())})
 
 
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
@@ -167,12 +167,12 @@ def _plugins(node: Node) -> Mapping[str, list[str] | None]:
 async def plugins(call: Call) -> web.Response:
     """List no plugins, since none can be installed. The built-in ones appear in /info."""
     del call
-    return answer([])
+    return json_response([])
 
 
 async def no_plugin(call: Call) -> web.Response:
     """Respond with 404, since only the built-in plugins exist."""
-    return refusal(404, f'plugin "{call.part("name")}" not found')
+    return error_response(404, f'plugin "{call.part("name")}" not found')
 
 
 ROUTES = (

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from aiohttp import web
 
 from engine_api import structs
-from engine_api.http.request import Call, Route, answer, begun
+from engine_api.http.request import Call, Route, json_response, start_stream
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.objects import Service, Task
@@ -24,10 +24,10 @@ async def ls(call: Call) -> web.StreamResponse:
     """List tasks. A long list is streamed page by page, so only one page is in memory at a time."""
     filters = [pair for pair in call.filters() if pair[0] != UP_TO_DATE]
     page = await call.client.page("task", filters)
-    shown = await _showing(call)
+    shown = await _task_renderer(call)
     if not page.next:
-        return answer(list(shown(page.tasks)))
-    response, comma = await begun(call, "application/json"), ""
+        return json_response(list(shown(page.tasks)))
+    response, comma = await start_stream(call, "application/json"), ""
     await response.write(b"[")
     while True:
         if text := ",".join(json.dumps(each, separators=(",", ":")) for each in shown(page.tasks)):
@@ -39,7 +39,7 @@ async def ls(call: Call) -> web.StreamResponse:
         page = await call.client.page("task", filters, page.next)
 
 
-async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
+async def _task_renderer(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
     """Return a function that renders tasks, omitting those of standalone containers, whose services are hidden too."""
     services = {service.id: service for service in await call.client.services()}
     networks = {network.id: network for network in await call.client.networks()}
@@ -48,12 +48,12 @@ async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
         known = Known({node.id: node for node in await call.client.nodes()}, services)
         matchers = {id: Matcher(known, service) for id, service in services.items()}
 
-    def meant(task: Task) -> bool:
+    def is_selected(task: Task) -> bool:
         if _is_standalone(task, services.get(task.service_id)):
             return False
         return matchers is None or (task.service_id in matchers and matchers[task.service_id].clean(task))
 
-    return lambda tasks: (structs.task(each, networks) for each in tasks if meant(each))
+    return lambda tasks: (structs.task(each, networks) for each in tasks if is_selected(each))
 
 
 def _is_standalone(task: Task, service: Service | None) -> bool:
@@ -65,7 +65,7 @@ def _is_standalone(task: Task, service: Service | None) -> bool:
 async def inspect(call: Call) -> web.Response:
     task = await call.client.get(Task, call.part("id"))
     networks = {network.id: network for network in await call.client.networks()}
-    return answer(structs.task(task, networks))
+    return json_response(structs.task(task, networks))
 
 
 async def show_logs(call: Call) -> web.StreamResponse:

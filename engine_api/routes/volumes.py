@@ -11,7 +11,7 @@ from aiohttp import web
 
 from engine_api import structs
 from engine_api.containers.view import Container, containers
-from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.request import Call, Route, done, json_response
 from pyswarm.api.node_commands import ListVolumes, MakeVolume
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
@@ -57,7 +57,7 @@ async def ls(call: Call) -> web.Response:
     for name, row in (await _on_node(client)).items():
         if name not in known and _passes(row, pairs, used=name in used):
             found[name] = row
-    return answer({"Volumes": [found[name] for name in sorted(found)], "Warnings": None})
+    return json_response({"Volumes": [found[name] for name in sorted(found)], "Warnings": None})
 
 
 def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool:
@@ -73,10 +73,10 @@ def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool
 
 
 async def inspect(call: Call) -> web.Response:
-    return answer(await _found(call.client, call.part("name")))
+    return json_response(await _find_volume(call.client, call.part("name")))
 
 
-async def _found(client: Client, name: str) -> Row:
+async def _find_volume(client: Client, name: str) -> Row:
     """Find a volume in the cluster's records or on this node. Raises NotFound."""
     found = (await _records(client, (("name", name),))).get(name) or (await _on_node(client)).get(name)
     if found is None:
@@ -95,17 +95,17 @@ async def create(call: Call) -> web.Response:
         name = RandomIds().new_id() + RandomIds().new_id()
         spec = replace(spec, name=name, labels={**spec.labels, ANONYMOUS: ""})
     with suppress(NotFound):
-        return answer(await _found(call.client, spec.name), 201)
+        return json_response(await _find_volume(call.client, spec.name), 201)
     made = cast("Volume", await call.client.create(spec))
     if not spec.driver.options:
         with suppress(PyswarmError):  # otherwise the first container that mounts it creates the directory
             await node_client.ask(call.client, MakeVolume(name=spec.name, labels=spec.labels))
-    return answer(await _found(call.client, made.spec.name), 201)
+    return json_response(await _find_volume(call.client, made.spec.name), 201)
 
 
 async def update(call: Call) -> web.Response:
     """Refuse the update. Docker can update only the volumes of cluster storage plugins."""
-    await _found(call.client, call.part("name"))
+    await _find_volume(call.client, call.part("name"))
     raise Invalid(
         "volume update is only valid for cluster volumes, which need a storage (CSI) plugin: pyswarm has none"
     )
@@ -115,7 +115,7 @@ async def remove(call: Call) -> web.Response:
     """Remove the volume's record, and its data on every node."""
     name = call.part("name")
     try:
-        await _found(call.client, name)
+        await _find_volume(call.client, name)
     except NotFound:
         if call.flag("force"):
             return done(204)
@@ -127,21 +127,23 @@ async def remove(call: Call) -> web.Response:
         await call.client.remove("volume", name, force=call.flag("force"))
     except NotFound:
         # A node-local volume. The node does not know about containers that were never started.
-        if waiting := [each for each in await _users(call.client, name) if each.service is not None]:
-            raise _in_use(name, waiting) from None
+        if waiting := [
+            each for each in await _containers_using(call.client, name) if each.service is not None
+        ]:
+            raise _in_use_error(name, waiting) from None
     except Conflict as error:
-        raise _in_use(name, await _users(call.client, name), str(error)) from None
+        raise _in_use_error(name, await _containers_using(call.client, name), str(error)) from None
     await volume_deletion.remove_copies(call.client, name)
     return done(204)
 
 
-def _in_use(name: str, users: Sequence[Container], otherwise: str = "") -> Conflict:
+def _in_use_error(name: str, users: Sequence[Container], otherwise: str = "") -> Conflict:
     return Conflict(
         f"remove {name}: volume is in use - [{', '.join(each.id for each in users) or otherwise}]"
     )
 
 
-async def _users(client: Client, name: str) -> list[Container]:
+async def _containers_using(client: Client, name: str) -> list[Container]:
     """Return the containers that mount the volume."""
     found = containers(await client.services(), await client.tasks())
     return [each for each in found if any(mount.source == name for mount in each.spec.container.mounts)]
@@ -159,7 +161,7 @@ async def prune(call: Call) -> web.Response:
         trying=lambda: suppress(Conflict, NotFound),
         on=call.backend.config.node_id,
     )
-    return answer({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
+    return json_response({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
 
 
 ROUTES = (

@@ -34,7 +34,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 
-_NAMED = (("name", "Name"), ("labels", "Labels"))
+_COMMON_FIELDS = (("name", "Name"), ("labels", "Labels"))
 """The fields that every spec starts with."""
 
 
@@ -81,7 +81,7 @@ def volume_spec(body: object) -> VolumeSpec:
     spec = as_object(body, "body")
     refuse(spec, "", {"ClusterVolumeSpec": "no node has a cluster storage plugin"})
     return VolumeSpec(
-        **read(VolumeSpec, spec, _NAMED, ""),
+        **read(VolumeSpec, spec, _COMMON_FIELDS, ""),
         driver=Driver(
             name=as_text(spec.get("Driver"), "Driver") or "local",
             options=as_labels(spec.get("DriverOpts"), "DriverOpts"),
@@ -94,7 +94,7 @@ def secret(obj: Secret) -> Struct:
     spec = obj.spec
     shown = go_struct(
         "swarm.SecretSpec",
-        written(spec, _NAMED),
+        written(spec, _COMMON_FIELDS),
         {"Driver": driver_json(spec.driver), "Templating": driver_json(spec.templating)},
     )
     return go_struct("swarm.Secret", {**head(obj.id, obj.meta), "Spec": shown})
@@ -104,7 +104,7 @@ def secret_spec(body: object) -> SecretSpec:
     """Parse the body of `POST /secrets/create`. Raises Invalid."""
     spec = as_object(body, "body")
     return SecretSpec(
-        **read(SecretSpec, spec, _NAMED, ""),
+        **read(SecretSpec, spec, _COMMON_FIELDS, ""),
         data=as_data(spec.get("Data"), "Data"),
         driver=as_driver(spec.get("Driver"), "Driver"),
         templating=as_driver(spec.get("Templating"), "Templating"),
@@ -116,7 +116,7 @@ def config(obj: Config) -> Struct:
     spec = obj.spec
     shown = go_struct(
         "swarm.ConfigSpec",
-        written(spec, _NAMED),
+        written(spec, _COMMON_FIELDS),
         {"Data": base64.b64encode(spec.data).decode(), "Templating": driver_json(spec.templating)},
     )
     return go_struct("swarm.Config", {**head(obj.id, obj.meta), "Spec": shown})
@@ -126,7 +126,7 @@ def config_spec(body: object) -> ConfigSpec:
     """Parse the body of `POST /configs/create`. Raises Invalid."""
     spec = as_object(body, "body")
     return ConfigSpec(
-        **read(ConfigSpec, spec, _NAMED, ""),
+        **read(ConfigSpec, spec, _COMMON_FIELDS, ""),
         data=as_data(spec.get("Data"), "Data"),
         templating=as_driver(spec.get("Templating"), "Templating"),
     )

@@ -184,27 +184,27 @@ class Fields(dict[str, Any]):
     """A JSON object from a client. Lookups ignore case, as Go's decoder does: docker-py writes `replicated` for
     `Replicated`."""
 
-    def _spelled(self, name: object) -> object:
+    def _actual_key(self, name: object) -> object:
         if super().__contains__(name):
             return name
         lower = str(name).lower()
         return next((key for key in self if key.lower() == lower), name)
 
     def __contains__(self, name: object) -> bool:
-        return super().__contains__(self._spelled(name))
+        return super().__contains__(self._actual_key(name))
 
     def __getitem__(self, name: str) -> Any:
-        return super().__getitem__(cast("str", self._spelled(name)))
+        return super().__getitem__(cast("str", self._actual_key(name)))
 
     def get(self, name: str, default: Any = None) -> Any:
-        return super().get(cast("str", self._spelled(name)), default)
+        return super().get(cast("str", self._actual_key(name)), default)
 
 
 def as_object(value: object, where: str) -> Json:
     if value is None:
         return Fields()
     if not isinstance(value, Mapping):
-        raise Invalid(f"{where} must be an object, not {_named(value)}")
+        raise Invalid(f"{where} must be an object, not {_type_name(value)}")
     return value if isinstance(value, Fields) else Fields(cast("Json", value))
 
 
@@ -219,7 +219,7 @@ def as_list(value: object, where: str) -> Sequence[Any]:
     if value is None:
         return ()
     if not isinstance(value, (list, tuple)):
-        raise Invalid(f"{where} must be a list, not {_named(value)}")
+        raise Invalid(f"{where} must be a list, not {_type_name(value)}")
     return cast("Sequence[Any]", value)
 
 
@@ -244,7 +244,7 @@ _TYPE_NAMES: Mapping[type, str] = {
 }
 
 
-def _named(value: object) -> str:
+def _type_name(value: object) -> str:
     return _TYPE_NAMES.get(cast("type", type(value)), "null")
 
 
@@ -252,7 +252,7 @@ def as_text(value: object, where: str) -> str:
     if value is None:
         return ""
     if not isinstance(value, str):
-        raise Invalid(f"{where} must be a string, not {_named(value)}")
+        raise Invalid(f"{where} must be a string, not {_type_name(value)}")
     return str(value)
 
 
@@ -260,13 +260,13 @@ def as_int(value: object, where: str) -> int:
     if value is None:
         return 0
     if isinstance(value, bool) or not isinstance(value, (int, float)) or value != int(value):
-        raise Invalid(f"{where} must be a whole number, not {_named(value)}")
+        raise Invalid(f"{where} must be a whole number, not {_type_name(value)}")
     return int(value)
 
 
 def as_number(value: object, where: str) -> float:
     if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise Invalid(f"{where} must be a number, not {_named(value)}")
+        raise Invalid(f"{where} must be a number, not {_type_name(value)}")
     return float(value)
 
 
@@ -274,7 +274,7 @@ def as_bool(value: object, where: str) -> bool:
     if value is None:
         return False
     if not isinstance(value, bool):
-        raise Invalid(f"{where} must be true or false, not {_named(value)}")
+        raise Invalid(f"{where} must be true or false, not {_type_name(value)}")
     return value
 
 

@@ -1,4 +1,4 @@
-"""Docker's image filters and `inspect` fields, applied to the images that nodes report. Pure."""
+"""Docker's image filters and `inspect` fields, applied to the images that nodes report. Does no I/O."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
     `before` or `since` names an image that is not in the list."""
     filters = by_key(pairs, FILTERS)
     dangling = [flag(value) for value in filters.get("dangling", ())]
-    before = [_named(images, ref)["Created"] for ref in filters.get("before", ())]
+    before = [_find_image(images, ref)["Created"] for ref in filters.get("before", ())]
     before += [moment(value, now) for value in filters.get("until", ())]
-    since = [_named(images, ref)["Created"] for ref in filters.get("since", ())]
+    since = [_find_image(images, ref)["Created"] for ref in filters.get("since", ())]
     patterns = filters.get("reference", ())
     found = [
         _with_names(image, patterns) if patterns else image
@@ -44,7 +44,7 @@ def flag(text: str) -> bool:
     return text in ("true", "1")
 
 
-def _named(images: Sequence[Image], ref: str) -> Image:
+def _find_image(images: Sequence[Image], ref: str) -> Image:
     for image in images:
         id = str(image["Id"]).removeprefix("sha256:")
         if tagged(ref) in image["RepoTags"] or (len(ref) >= 4 and id.startswith(ref.removeprefix("sha256:"))):

@@ -1,4 +1,4 @@
-"""Parses the platforms that clients specify: `linux/arm/v7`, `arm64`, or the equivalent JSON object. Pure."""
+"""Parses the platforms that clients specify: `linux/arm/v7`, `arm64`, or the equivalent JSON object. Does no I/O."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ class Platform:
 
 def read(texts: Iterable[str]) -> Sequence[Platform]:
     """Parse the values of a platform parameter. Raises Invalid."""
-    return [_of_json(text) if text.startswith("{") else _of_words(text) for text in texts if text]
+    return [_parse_json(text) if text.startswith("{") else _parse_text(text) for text in texts if text]
 
 
-def _of_words(text: str) -> Platform:
+def _parse_text(text: str) -> Platform:
     first, _, rest = text.lower().partition("/")
     architecture, _, variant = rest.partition("/")
     if rest or first in _SYSTEMS:
@@ -42,7 +42,7 @@ def _of_words(text: str) -> Platform:
     return Platform("linux", normal_architecture(first))
 
 
-def _of_json(text: str) -> Platform:
+def _parse_json(text: str) -> Platform:
     try:
         body = as_object(json.loads(text), "platform")
     except (ValueError, RecursionError):

@@ -192,7 +192,7 @@ _TOP_LEVEL_NETWORKS = {"Networks": "beside"}
 inside it, as old clients do. They expect to read them back in the same place."""
 
 
-def _asked(spec: ServiceSpec) -> Json:
+def _stored_request(spec: ServiceSpec) -> Json:
     """Return the parts of the client's request that were stored as sent, because the spec represents them
     differently."""
     return json.loads(spec.asked) if spec.asked else {}
@@ -201,7 +201,7 @@ def _asked(spec: ServiceSpec) -> Json:
 def _image(spec: ServiceSpec) -> str:
     """Return the image name to show. An image given without a tag is shown that way, because clients compare it,
     although it is stored with tag and digest."""
-    image, requested = spec.task.container.image, _asked(spec).get("Image", "")
+    image, requested = spec.task.container.image, _stored_request(spec).get("Image", "")
     return requested if requested and image.partition("@")[0] in (requested, tagged(requested)) else image
 
 
@@ -211,7 +211,7 @@ def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
     image = task.container.image
     if image != _image(base):
         return task, {"Image": image} if image != tagged(image) else {}
-    kept = {name: value for name, value in _asked(base).items() if name == "Image"}
+    kept = {name: value for name, value in _stored_request(base).items() if name == "Image"}
     if task.force_update != base.task.force_update:
         return task, kept
     return replace(task, container=replace(task.container, image=base.task.container.image)), kept
@@ -221,10 +221,12 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
     """Convert a service spec to the Engine API's ServiceSpec. `defaults` corresponds to `insertDefaults`."""
     container = replace(spec.task.container, image=_image(spec))
     task = task_spec(
-        replace(spec.task, container=container), defaults=defaults, restart="RestartPolicy" in _asked(spec)
+        replace(spec.task, container=container),
+        defaults=defaults,
+        restart="RestartPolicy" in _stored_request(spec),
     )
     beside: dict[str, Any] = {}
-    if "Networks" in _asked(spec) and "Networks" in task:
+    if "Networks" in _stored_request(spec) and "Networks" in task:
         beside = {"Networks": task["Networks"]}
         task = Struct(
             {name: value for name, value in task.items() if name != "Networks"}, task.zero, task.go_type
@@ -302,7 +304,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
     )
 
 
-def _one_each(vips: Iterable[VirtualIP]) -> Iterable[VirtualIP]:
+def _one_vip_per_network(vips: Iterable[VirtualIP]) -> Iterable[VirtualIP]:
     """Return one virtual IP per network, as clients expect, preferring IPv4."""
     return {vip.network_id: vip for vip in sorted(vips, key=lambda vip: ":" not in vip.addr)}.values()
 
@@ -314,7 +316,7 @@ def _endpoint(endpoint: Endpoint | None) -> Struct:
         )
     vips = [
         go_struct("swarm.EndpointVirtualIP", {}, {"NetworkID": vip.network_id, "Addr": vip.addr})
-        for vip in _one_each(endpoint.virtual_ips)
+        for vip in _one_vip_per_network(endpoint.virtual_ips)
     ]
     return go_struct(
         "swarm.Endpoint",

@@ -284,7 +284,7 @@ def _with_defaults(container: Struct) -> Struct:
     return Struct(kept, zero, container.go_type)
 
 
-_UNSERVED = {
+_UNSUPPORTED = {
     "PluginSpec": "plugin services are not supported: use a container",
     "NetworkAttachmentSpec": "attach containers to networks with `docker network connect`",
 }
@@ -292,7 +292,7 @@ _UNSERVED = {
 
 def read_task_spec(value: object, base: TaskSpec, where: str) -> TaskSpec:
     body = as_object(value, where)
-    refuse(body, where, _UNSERVED)
+    refuse(body, where, _UNSUPPORTED)
     if as_text(body.get("Runtime"), f"{where}.Runtime") not in ("", "container"):
         raise Invalid(
             f"{where}.Runtime: {body['Runtime']!r}: services can only run containers: omit this field"

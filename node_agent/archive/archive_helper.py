@@ -32,7 +32,7 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from node_agent.archive.streams import PIECE, ForwardOnlyReader, handed_over
+from node_agent.archive.streams import CHUNK_SIZE, ForwardOnlyReader, receive_archive
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
 """Modules that tarfile would import lazily for compressed archives. They are imported up front, because
@@ -51,10 +51,10 @@ _KINDS = (
 _FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 20))
 
 
-_WIDE: Mapping[str, Any] = {"bufsize": PIECE, "copybufsize": PIECE}
+_WIDE: Mapping[str, Any] = {"bufsize": CHUNK_SIZE, "copybufsize": CHUNK_SIZE}
 
 
-class Refused(Exception):
+class HelperError(Exception):
     """An error that the helper process reports to the agent.
 
     `name` is the name of the matching class in `pyswarm.errors`.
@@ -65,17 +65,19 @@ class Refused(Exception):
         self.name = name
 
 
-def refusal(error: Exception, path: str) -> Refused:
+def to_client_error(error: Exception, path: str) -> HelperError:
     """Convert an exception from accessing `path` in the container into the error that the client gets."""
-    if isinstance(error, Refused):
+    if isinstance(error, HelperError):
         return error
     if isinstance(error, FileNotFoundError):
-        return Refused("NoSuchFile", f"Could not find the file {path} in the container")
+        return HelperError("NoSuchFile", f"Could not find the file {path} in the container")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
         # Only writes cause EROFS, so this runs after the chroot.
         own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
-        return Refused("Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only")
-    return Refused("Invalid", f"{path}: {error}")
+        return HelperError(
+            "Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only"
+        )
+    return HelperError("Invalid", f"{path}: {error}")
 
 
 # mount(2), open_tree(2), move_mount(2): the system calls' numbers are the same on every architecture.
@@ -83,7 +85,7 @@ _OPEN_TREE, _MOVE_MOUNT = 428, 429
 _CLONE_NEWNS = 0x20000
 _PRIVATE = 1 << 18 | 1 << 14
 _READ_ONLY = 1 << 5 | 1 << 12 | 1
-_HERE = -100
+_AT_FDCWD = -100
 _COPY = 1 | 0x8000 | os.O_CLOEXEC
 _OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
 
@@ -96,14 +98,14 @@ def enter(place: Mapping[str, Any]) -> None:
         _checked(libc.unshare(_CLONE_NEWNS), "/")
         _checked(libc.mount(None, b"/", None, ctypes.c_ulong(_PRIVATE), None), "/")
     trees = [
-        _checked(libc.syscall(_OPEN_TREE, _HERE, os.fsencode(each[0]), _COPY), each[0]) for each in mounts
+        _checked(libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(each[0]), _COPY), each[0]) for each in mounts
     ]
     os.chroot(place["root"])
     os.chdir("/")
     for tree, (_, target, read_only) in zip(trees, mounts, strict=True):
-        _make_room(target, directory=stat.S_ISDIR(os.fstat(tree).st_mode))
+        _create_mount_point(target, directory=stat.S_ISDIR(os.fstat(tree).st_mode))
         flags = _OF_DESCRIPTOR | _THROUGH_LINKS
-        _checked(libc.syscall(_MOVE_MOUNT, tree, b"", _HERE, os.fsencode(target), flags), target)
+        _checked(libc.syscall(_MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(target), flags), target)
         if read_only:
             _checked(libc.mount(None, os.fsencode(target), None, ctypes.c_ulong(_READ_ONLY), None), target)
     sys.path.clear()
@@ -118,7 +120,7 @@ def _checked(result: int, path: str) -> int:
     return result
 
 
-def _make_room(target: str, *, directory: bool) -> None:
+def _create_mount_point(target: str, *, directory: bool) -> None:
     """Create a missing mount point, as the runtime would."""
     if not os.path.lexists(target):
         Path(target if directory else posixpath.dirname(target)).mkdir(parents=True, exist_ok=True)
@@ -194,19 +196,19 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, ow
     """Extract an archive into a directory. The files belong to `owner` (`UID:GID`), or else to root, unless `keep`
     preserves their owners."""
     if not stat.S_ISDIR(Path(path).stat().st_mode):
-        raise Refused("Invalid", "extraction point is not a directory")
+        raise HelperError("Invalid", "extraction point is not a directory")
     stream = ForwardOnlyReader(source)
     if not stream.peek(1):
         return
-    with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
+    with tarfile.open(fileobj=stream, mode="r:" if stream.is_uncompressed() else "r|*", **_WIDE) as tar:
         for member in tar:
             if owner or not keep:
                 member.uid, member.gid = map(int, (owner or "0:0").split(":"))
-            _make_way(member, path, any_kind)
+            _remove_existing(member, path, any_kind)
             _unpack(tar, member, path)
 
 
-def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
+def _remove_existing(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
     """Remove the file that an archive member replaces.
 
     tarfile would write into the existing file, which follows a link to another file and fails for a running executable.
@@ -223,10 +225,12 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
     directory = old.is_dir() and not old.is_symlink()
     if directory != member.isdir() and not any_kind:
         was, replacement = ("directory", "non-directory") if directory else ("non-directory", "directory")
-        raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {replacement}')
+        raise HelperError("Invalid", f'cannot overwrite {was} "{old}" with a {replacement}')
     if directory:
         if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
-            raise Refused("Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point')
+            raise HelperError(
+                "Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point'
+            )
         shutil.rmtree(old)
     with suppress(OSError):
         old.unlink()
@@ -236,7 +240,7 @@ def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
     """Extract a member with its original mode, rejecting paths outside the directory. Uses tarfile's filter where it is
     available (Python 3.11.4 and later)."""
     if hasattr(tarfile, "tar_filter"):
-        tar.extract(member, path, numeric_owner=True, filter=_inside)
+        tar.extract(member, path, numeric_owner=True, filter=_extraction_filter)
         return
     member.name = member.name.lstrip("/")
     if not (Path(path) / member.name).resolve().is_relative_to(Path(path).resolve()):
@@ -244,7 +248,7 @@ def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
     tar.extract(member, path, numeric_owner=True)
 
 
-def _inside(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
+def _extraction_filter(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
     return tarfile.tar_filter(member, path).replace(mode=member.mode, deep=False)
 
 
@@ -293,12 +297,16 @@ def main(arguments: Sequence[str]) -> int:
             how = arguments[3:]
             handed = "handed-over" in how
             owner = next((word.removeprefix("owner=") for word in how if word.startswith("owner=")), "")
-            with handed_over(socket.socket(fileno=0)) if handed else nullcontext(sys.stdin.buffer) as source:
+            with (
+                receive_archive(socket.socket(fileno=0))
+                if handed
+                else nullcontext(sys.stdin.buffer) as source
+            ):
                 write(path, source, keep="keep" in how, any_kind="any-kind" in how, owner=owner)
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0
-    except (Refused, tarfile.TarError, OSError) as error:
-        refused = refusal(error, path)
+    except (HelperError, tarfile.TarError, OSError) as error:
+        refused = to_client_error(error, path)
         sys.stderr.write(json.dumps({"name": refused.name, "text": str(refused)}))
         return 1

@@ -13,7 +13,7 @@ from typing import Any
 
 from node_agent.interfaces import BindMount, ImagePort, Paths, StoragePort
 from node_agent.storage import mounts
-from node_agent.storage.layers import MARK
+from node_agent.storage.layers import DOCKERENV
 from node_agent.worker import Worker
 from pyswarm.api.node_commands import FilesRequest
 from pyswarm.errors import Invalid, NotFound
@@ -25,7 +25,7 @@ KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Place:
+class RootPaths:
     """The host paths through which one container's file system can be accessed."""
 
     root: Path
@@ -75,7 +75,7 @@ class ContainerFiles:
         self._storage = storage
 
     @asynccontextmanager
-    async def files(self, asked: Target) -> AsyncGenerator[Place]:
+    async def files(self, asked: Target) -> AsyncGenerator[RootPaths]:
         """Make a container's file system accessible for the duration of the block.
 
         Raises NotFound unless the container is running on this node or is a standalone container.
@@ -83,26 +83,26 @@ class ContainerFiles:
         container = asked.container
         task = self._worker.run_of(container.layer) if container is not None else asked.task
         if task:
-            yield self._running(task)
+            yield self._running_paths(task)
         elif container is not None:
-            async with self._stopped(container) as place:
+            async with self._stopped_paths(container) as place:
                 yield place
 
-    def _running(self, task: str) -> Place:
+    def _running_paths(self, task: str) -> RootPaths:
         supervisor = self._worker.started(task)
         pid = supervisor.status.pid
         layer = self._paths.task_state(supervisor.task.layer or task)
-        return Place(
+        return RootPaths(
             root=Path(f"/proc/{pid}/root"),
             layered=layer / "merged",
             upper=layer / "upper",
             image_id=next(iter(supervisor.image_ids), ""),
-            mounted={MARK, *mount_points(pid)},
+            mounted={DOCKERENV, *mount_points(pid)},
             task=task,
         )
 
     @asynccontextmanager
-    async def _stopped(self, container: Task) -> AsyncGenerator[Place]:
+    async def _stopped_paths(self, container: Task) -> AsyncGenerator[RootPaths]:
         known = self._storage.layer_image(container.layer)
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
@@ -112,12 +112,12 @@ class ContainerFiles:
         task = replace(container, spec=replace(container.spec, container=bare))
         try:
             root, made = await self._storage.prepare(task, image, lower, {}, {}, {})
-            yield Place(
+            yield RootPaths(
                 root=root,
                 layered=root,
                 upper=self._paths.task_state(container.layer) / "upper",
                 image_id=image.id,
-                mounted={MARK, *KERNELS, *(each.target for each in spec.mounts)},
+                mounted={DOCKERENV, *KERNELS, *(each.target for each in spec.mounts)},
                 mounts=made,
             )
         finally:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.archive import archive_helper
-from node_agent.archive.container_rootfs import ContainerFiles, Place, Target
+from node_agent.archive.container_rootfs import ContainerFiles, RootPaths, Target
 from node_agent.runtime import users
 from node_agent.storage.mounts import open_in_root
 from pyswarm.concurrency import filled
@@ -37,23 +37,23 @@ class Files:
 
         `engine_socket` is the path at which a manager on this node serves the Engine API.
         """
-        self._reach = reach
+        self._container_files = reach
         self._engine_socket = engine_socket
 
     async def stat(self, target: Target, path: str) -> Any:
         """Return Docker's ContainerPathStat for a path. Raises NotFound."""
-        async with self._reach.files(target) as place:
+        async with self._container_files.files(target) as place:
             if place.mounts:
-                return await _answer(_seen(place), "stat", path)
-            return await asyncio.to_thread(_described, place.root, archive_helper.absolute(path))
+                return await _run_helper(_view_with_mounts(place), "stat", path)
+            return await asyncio.to_thread(_stat_directly, place.root, archive_helper.absolute(path))
 
     async def processes(self, target: Target) -> Any:
         """Return a row for each process; see `archive_helper.processes`. Raises Conflict if the container is not
         running."""
-        async with self._reach.files(target) as place:
+        async with self._container_files.files(target) as place:
             if not place.task:
                 raise Conflict("the container is not running")
-            return await _answer(_seen(place), "ps")
+            return await _run_helper(_view_with_mounts(place), "ps")
 
     async def read(self, target: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
         """Yield a tar archive of a container's file or directory in chunks.
@@ -61,24 +61,31 @@ class Files:
         With `bare`, the container's mounts are left out. Raises NotFound or Invalid.
         """
         async with (
-            self._reach.files(target) as place,
-            _running(_bare(place) if bare else _seen(place), "read", path) as process,
+            self._container_files.files(target) as place,
+            _helper_process(
+                _view_without_mounts(place) if bare else _view_with_mounts(place), "read", path
+            ) as process,
         ):
             assert process.stdout is not None, "stdout is a pipe"
             async for data in filled(process.stdout, CHUNK):
                 yield data
-            await _ended(process)
+            await _wait_for_helper(process)
 
     async def read_to(self, name: str, target: Target, path: str, *, bare: bool = False) -> None:
         """Archive a container's file or directory like `read`, but have the helper process write directly to
         the transfer socket `name`.
         """
-        async with self._reach.files(target) as place:
-            with self._connected(name) as connection:
-                reading = _running(_bare(place) if bare else _seen(place), "read", path, output=connection)
+        async with self._container_files.files(target) as place:
+            with self._connect(name) as connection:
+                reading = _helper_process(
+                    _view_without_mounts(place) if bare else _view_with_mounts(place),
+                    "read",
+                    path,
+                    output=connection,
+                )
                 async with reading as process:
                     connection.close()
-                    await _ended(process)
+                    await _wait_for_helper(process)
 
     async def write_from(
         self, name: str, target: Target, path: str, *, how: Sequence[str], owner: str = ""
@@ -86,14 +93,14 @@ class Files:
         """Extract an archive into a container like `write`, but have the helper process read directly from
         the transfer socket `name`.
         """
-        async with self._reach.files(target) as place:
+        async with self._container_files.files(target) as place:
             arguments = ("write", path, *how, *_owner(place, owner), "handed-over")
-            with self._connected(name) as connection:
-                async with _running(_seen(place), *arguments, input=connection) as process:
+            with self._connect(name) as connection:
+                async with _helper_process(_view_with_mounts(place), *arguments, input=connection) as process:
                     connection.close()
-                    await _ended(process)
+                    await _wait_for_helper(process)
 
-    def _connected(self, name: str) -> socket.socket:
+    def _connect(self, name: str) -> socket.socket:
         """Connect to a transfer socket next to the Engine API's socket. Raises Invalid unless the Engine API created
         it."""
         if self._engine_socket is None or not _SOCKET.fullmatch(name):
@@ -118,8 +125,8 @@ class Files:
         will own the files. Raises NotFound or Invalid.
         """
         async with (
-            self._reach.files(target) as place,
-            _running(_seen(place), "write", path, *how, *_owner(place, owner)) as process,
+            self._container_files.files(target) as place,
+            _helper_process(_view_with_mounts(place), "write", path, *how, *_owner(place, owner)) as process,
         ):
             assert process.stdin is not None, "stdin is a pipe"
             try:
@@ -128,11 +135,11 @@ class Files:
                     await process.stdin.drain()
                 process.stdin.close()
             except ConnectionError:
-                pass  # the helper has failed; `_ended` raises its error
-            await _ended(process)
+                pass  # the helper has failed; `_wait_for_helper` raises its error
+            await _wait_for_helper(process)
 
 
-def _owner(place: Place, name: str) -> Sequence[str]:
+def _owner(place: RootPaths, name: str) -> Sequence[str]:
     """Return the `owner=UID:GID` argument for the helper process, or no argument if no container user is
     named. Raises Invalid.
     """
@@ -142,38 +149,38 @@ def _owner(place: Place, name: str) -> Sequence[str]:
     return (f"owner={user.uid}:{user.gid}",)
 
 
-def _described(root: Path, path: str) -> Any:
+def _stat_directly(root: Path, path: str) -> Any:
     """Stat a path in a container without starting the helper process, which is possible when nothing must be
     mounted first. This saves time, because every `docker cp` starts with a stat.
     """
     try:
         return archive_helper.describe(path, partial(open_in_root, root))
     except OSError as error:
-        refused = archive_helper.refusal(error, path)
+        refused = archive_helper.to_client_error(error, path)
         raise named(refused.name, str(refused)) from None
 
 
-def _seen(place: Place) -> dict[str, Any]:
+def _view_with_mounts(place: RootPaths) -> dict[str, Any]:
     """Return the helper's PLACE argument for the file system as the container's processes see it."""
     mounts = [(each.source, each.target, "ro" in each.options) for each in place.mounts]
     return {"root": str(place.root), "mounts": mounts}
 
 
-def _bare(place: Place) -> dict[str, Any]:
+def _view_without_mounts(place: RootPaths) -> dict[str, Any]:
     """Return the helper's PLACE argument for the file system without the container's mounts."""
     return {"root": str(place.layered)}
 
 
-async def _answer(place: dict[str, Any], *arguments: str) -> Any:
-    async with _running(place, *arguments) as process:
+async def _run_helper(place: dict[str, Any], *arguments: str) -> Any:
+    async with _helper_process(place, *arguments) as process:
         assert process.stdout is not None, "stdout is a pipe"
         output = await process.stdout.read()
-        await _ended(process)
+        await _wait_for_helper(process)
         return json.loads(output)
 
 
 @asynccontextmanager
-async def _running(
+async def _helper_process(
     place: dict[str, Any],
     *arguments: str,
     input: int | socket.socket = asyncio.subprocess.PIPE,
@@ -188,7 +195,7 @@ async def _running(
         yield process
 
 
-async def _ended(process: asyncio.subprocess.Process) -> None:
+async def _wait_for_helper(process: asyncio.subprocess.Process) -> None:
     """Wait for the helper to exit, and raise the error that it reported, if any."""
     assert process.stderr is not None, "stderr is a pipe"
     stderr = await process.stderr.read()

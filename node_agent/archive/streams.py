@@ -11,15 +11,15 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any
 
-PIECE = 1 << 18
+CHUNK_SIZE = 1 << 18
 """Bytes read and written at a time; small enough to stay in the CPU cache."""
-_FOR_EVER = 1_000_000.0
-_LONGEST_LINE = 4096
+_FOREVER = 1_000_000.0
+_MAX_LINE = 4096
 _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
 
 
 @contextmanager
-def handed_over(connection: socket.socket) -> Generator[Any]:
+def receive_archive(connection: socket.socket) -> Generator[Any]:
     """Provide the archive that the Engine API server sends over `connection` after one initial byte.
 
     That byte may carry the file descriptor of the Docker client's own connection. In that case the archive
@@ -31,25 +31,27 @@ def handed_over(connection: socket.socket) -> Generator[Any]:
             yield sent
             return
         with socket.socket(fileno=clients[0]) as client:
-            client.settimeout(_FOR_EVER)  # Keep the socket non-blocking, because the Engine API shares it.
-            chunks = _Chunks(_Resumed(sent.read(), client))
+            client.settimeout(_FOREVER)  # Keep the socket non-blocking, because the Engine API shares it.
+            chunks = _Chunks(_PrefixedReader(sent.read(), client))
             yield chunks
-            while chunks.read(PIECE):  # Read past the archive's end, or the client fails to send the rest.
+            while chunks.read(
+                CHUNK_SIZE
+            ):  # Read past the archive's end, or the client fails to send the rest.
                 pass
 
 
-class _Resumed(io.RawIOBase):
+class _PrefixedReader(io.RawIOBase):
     """Reads from a connection whose first bytes were already read by another process."""
 
     def __init__(self, begun: bytes, connection: socket.socket) -> None:
-        self._begun = io.BytesIO(begun)
+        self._prefix = io.BytesIO(begun)
         self._connection = connection
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any, /) -> int:  # Any: a writable buffer
-        size = self._begun.readinto(buffer) or self._connection.recv_into(buffer)
+        size = self._prefix.readinto(buffer) or self._connection.recv_into(buffer)
         if not size:
             raise tarfile.ReadError("the client has disconnected")
         return size
@@ -59,20 +61,20 @@ class _Chunks(io.RawIOBase):
     """Decodes an HTTP body in chunked transfer encoding (RFC 9112, 7.1)."""
 
     def __init__(self, body: io.RawIOBase) -> None:
-        self._body = io.BufferedReader(body, 2 * PIECE)
-        self._left: int | None = 0
+        self._body = io.BufferedReader(body, 2 * CHUNK_SIZE)
+        self._remaining: int | None = 0
         """Bytes left in the current chunk; None after the last chunk."""
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any, /) -> int:
-        if self._left == 0:
-            self._left = self._next_size()
-        if self._left is None:
+        if self._remaining == 0:
+            self._remaining = self._next_size()
+        if self._remaining is None:
             return 0
-        size = self._body.readinto(memoryview(buffer)[: self._left])
-        self._left -= size
+        size = self._body.readinto(memoryview(buffer)[: self._remaining])
+        self._remaining -= size
         return size
 
     def _next_size(self) -> int | None:
@@ -86,7 +88,7 @@ class _Chunks(io.RawIOBase):
         return None
 
     def _line(self) -> bytes:
-        return self._body.readline(_LONGEST_LINE).rstrip()
+        return self._body.readline(_MAX_LINE).rstrip()
 
 
 class ForwardOnlyReader(io.BufferedReader):
@@ -97,23 +99,23 @@ class ForwardOnlyReader(io.BufferedReader):
 
     def __init__(self, source: Any) -> None:  # Any: an object with `readinto`
         super().__init__(source)
-        self._place = 0
+        self._position = 0
 
-    def plain(self) -> bool:
+    def is_uncompressed(self) -> bool:
         """Return whether the stream is an uncompressed tar archive, judging by the POSIX and GNU header magic."""
         return self.peek(tarfile.BLOCKSIZE)[257:262] == b"ustar"
 
     def read(self, size: int | None = -1, /) -> bytes:
         data = super().read(size)
-        self._place += len(data)
+        self._position += len(data)
         return data
 
     def tell(self) -> int:
-        return self._place
+        return self._position
 
     def seek(self, place: int, whence: int = os.SEEK_SET, /) -> int:
-        if whence != os.SEEK_SET or place < self._place:
+        if whence != os.SEEK_SET or place < self._position:
             raise tarfile.StreamError("seeking backwards is not allowed")
-        while place > self._place and self.read(min(place - self._place, PIECE)):
+        while place > self._position and self.read(min(place - self._position, CHUNK_SIZE)):
             pass
-        return self._place
+        return self._position

@@ -12,7 +12,7 @@ from node_agent.archive.files import Files
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.task_storage import Storage
 from node_agent.task.containers import Containers
-from node_agent.task.lifecycle import Stopping
+from node_agent.task.lifecycle import StopOverrides
 from pyswarm.api import node_commands as ask
 
 
@@ -23,8 +23,8 @@ class ContainerCommands:
         files: Files,
         containers: Containers,
         kill: Callable[[str, str], Awaitable[None]],
-        restart: Callable[[str, Stopping], Awaitable[None]],
-        stopping: Callable[[str, Stopping], None],
+        restart: Callable[[str, StopOverrides], Awaitable[None]],
+        stopping: Callable[[str, StopOverrides], None],
     ) -> None:
         """Create the handlers. `kill` sends a signal, by name, to a task's main process.
 
@@ -69,11 +69,11 @@ class ContainerCommands:
         return {}
 
     async def _restart(self, request: ask.Restart, exchange: Exchange) -> ask.Nothing:
-        await self._restart_task(request.task, Stopping(signal=request.signal, grace=request.timeout))
+        await self._restart_task(request.task, StopOverrides(signal=request.signal, grace=request.timeout))
         return {}
 
     async def _stop_like(self, request: ask.StopLike, exchange: Exchange) -> ask.Nothing:
-        self._set_stop_options(request.task, Stopping(signal=request.signal, grace=request.timeout))
+        self._set_stop_options(request.task, StopOverrides(signal=request.signal, grace=request.timeout))
         return {}
 
     async def _pause(self, request: ask.Pause, exchange: Exchange) -> ask.Nothing:

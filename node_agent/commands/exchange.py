@@ -14,7 +14,7 @@ from pyswarm.errors import Unavailable
 DEPTH = 4
 """Maximum number of data chunks queued for the caller."""
 
-Ask = TypeVar("Ask", bound=NodeRequest[Any])
+RequestT = TypeVar("Ask", bound=NodeRequest[Any])
 
 
 class Exchange:
@@ -24,9 +24,9 @@ class Exchange:
         self._first = first
         self._more = more
         self._replies: asyncio.Queue[NodeReply | None] = asyncio.Queue()
-        self._room = asyncio.Semaphore(DEPTH)
+        self._reply_slots = asyncio.Semaphore(DEPTH)
 
-    def say(self, line: str) -> None:
+    def progress(self, line: str) -> None:
         """Send a line of progress output to the command's caller."""
         self._replies.put_nowait(NodeReply(kind="progress", text=line))
 
@@ -36,7 +36,7 @@ class Exchange:
         `name` identifies the part, such as a file, that the chunk belongs to. Waits while too many chunks are
         queued.
         """
-        await self._room.acquire()
+        await self._reply_slots.acquire()
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
     async def received(self) -> AsyncIterator[bytes]:
@@ -80,13 +80,13 @@ class Exchange:
         while (reply := await self._replies.get()) is not None:
             yield reply
             if reply.kind == "data":
-                self._room.release()
+                self._reply_slots.release()
 
 
 Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: the request and its result
 Handlers = dict[type[NodeRequest[Any]], Handler]
 
 
-def on(request: type[Ask], handler: Callable[[Ask, Exchange], Awaitable[Any]]) -> Handlers:
+def on(request: type[RequestT], handler: Callable[[RequestT, Exchange], Awaitable[Any]]) -> Handlers:
     """Return a handler table with one entry, which maps the command type `request` to `handler`."""
     return {cast("type[NodeRequest[Any]]", request): handler}

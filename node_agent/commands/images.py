@@ -27,7 +27,7 @@ from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
 
-DIRECT_FROM = 8 * 1024 * 1024
+MIN_DIRECT_SIZE = 8 * 1024 * 1024
 """Minimum size in bytes for sending an image directly to another node. Smaller images go through the manager,
 whose connections are already open.
 """
@@ -96,7 +96,7 @@ class ImageCommands:
         pulled = await self._images.pull(
             asked.reference,
             auth=asked.auth,
-            progress=exchange.say,
+            progress=exchange.progress,
             platform=asked.platform,
             bars=asked.bars,
         )
@@ -104,7 +104,7 @@ class ImageCommands:
 
     async def _push(self, asked: ask.PushImage, exchange: Exchange) -> ask.Pushed:
         digest = await self._images.push(
-            asked.reference, auth=asked.auth, progress=exchange.say, bars=asked.bars
+            asked.reference, auth=asked.auth, progress=exchange.progress, bars=asked.bars
         )
         return {"digest": digest, "size": self._images.manifest_size(digest)}
 
@@ -180,20 +180,28 @@ class ImageCommands:
                 )
             asked = replace(asked, network=f"ns:{self._netns(task)}")
         if asked.context != "-":
-            return {"id": await self._images.build(asked, exchange.say)}
+            return {"id": await self._images.build(asked, exchange.progress)}
         if asked.mirror:
             async with self._images.mirrors.updated(
                 asked.mirror, exchange.send, exchange.messages()
             ) as files:
-                return {"id": await self._images.build(_within(asked, files.root), exchange.say, files=files)}
-        async with self._work("context-") as work:
+                return {
+                    "id": await self._images.build(
+                        _with_context_root(asked, files.root), exchange.progress, files=files
+                    )
+                }
+        async with self._temporary_directory("context-") as work:
             await exchange.save(work / "context.tar")
             context = work / MAIN
             context.mkdir()
             await asyncio.to_thread(unpack_context, work / "context.tar", context)
             if (context / PACKED).is_dir():
                 (context / PACKED).rename(work / PACKED)
-            return {"id": await self._images.build(_within(asked, work), exchange.say, own_context=True)}
+            return {
+                "id": await self._images.build(
+                    _with_context_root(asked, work), exchange.progress, own_context=True
+                )
+            }
 
     # ------------------------------------------------------------------------------ archives
 
@@ -207,19 +215,19 @@ class ImageCommands:
         if asked.arriving:
             await self._images.arrival(asked.reference)
         have = frozenset(asked.have)
-        large = self._images.export_size(asked.reference, have) >= DIRECT_FROM
+        large = self._images.export_size(asked.reference, have) >= MIN_DIRECT_SIZE
         if large and asked.token and asked.at and self._direct is not None:
             connection = await self._direct.connect(Target(node=asked.to, at=asked.at), asked.token)
             if connection is not None:
                 with connection:
-                    exchange.say(f"sending to {asked.at}")
+                    exchange.progress(f"sending to {asked.at}")
                     async with aclosing(self._images.export(asked.reference, have)) as copy:
                         await self._direct.send(connection, copy)
                 return {}
         return await self._copy(ask.CopyImage(reference=asked.reference, have=asked.have), exchange)
 
     async def _save(self, asked: ask.SaveImages, exchange: Exchange) -> ask.Nothing:
-        async with self._work("save-") as work:
+        async with self._temporary_directory("save-") as work:
             await self._images.save(asked.references, work / "images.tar")
             with (work / "images.tar").open("rb") as file:
                 while data := await asyncio.to_thread(file.read, CHUNK):
@@ -227,12 +235,12 @@ class ImageCommands:
         return {}
 
     async def _load(self, asked: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
-        async with self._work("load-") as work:
+        async with self._temporary_directory("load-") as work:
             await exchange.save(work / "images.tar")
             return {"loaded": list(await self._images.load(work / "images.tar", asked.platforms))}
 
     async def _import(self, asked: ask.ImportImage, exchange: Exchange) -> ask.Identified:
-        async with self._work("import-") as work:
+        async with self._temporary_directory("import-") as work:
             if asked.source == "-":
                 await exchange.save(work / "files.tar")
             else:
@@ -246,7 +254,7 @@ class ImageCommands:
             return {"id": await self._images.take(work / "files.tar", metadata)}
 
     @asynccontextmanager
-    async def _work(self, prefix: str) -> AsyncGenerator[Path]:
+    async def _temporary_directory(self, prefix: str) -> AsyncGenerator[Path]:
         """Provide a temporary directory for the duration of one command."""
         self._scratch.mkdir(parents=True, exist_ok=True)
         work = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=self._scratch, prefix=prefix))
@@ -256,7 +264,7 @@ class ImageCommands:
             await asyncio.to_thread(shutil.rmtree, work, True)
 
 
-def _within(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
+def _with_context_root(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
     """Return the build request with its context paths pointing into `root`, where the client's upload was unpacked."""
     further = {
         name: str(root / place) if place.startswith(f"{PACKED}/") else place

@@ -19,13 +19,13 @@ class MachineCommands:
         """Create the handlers. `examine` checks the machine's health (see `node_agent.health`)."""
         self._images = images
         self._storage = storage
-        self._examined = examine
+        self._run_checks = examine
 
     def handlers(self) -> Handlers:
         return {**on(ask.DiskUse, self._disk_use), **on(ask.Examine, self._examine)}
 
     async def _examine(self, request: ask.Examine, exchange: Exchange) -> list[ask.Struct]:
-        return [dict(each) for each in await asyncio.to_thread(self._examined, request)]
+        return [dict(each) for each in await asyncio.to_thread(self._run_checks, request)]
 
     async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
         images = await self._images.list()

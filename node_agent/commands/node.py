@@ -10,17 +10,19 @@ from typing import Any, Protocol
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.commands.settings import Settings
 from node_agent.commands.upgrades import Upgrades
-from node_agent.network.probe import Answers, Peer
+from node_agent.network.probe import Peer, ProbeResult
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid
 from pyswarm.host.nodeconfig import NodeConfig
 
-MOST_PROBED = 1000
-LONGEST_PROBE = 30.0
+MAX_PROBED_NODES = 1000
+MAX_PROBE_SECONDS = 30.0
 
 
 class Network(Protocol):
-    async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]: ...
+    async def probe(
+        self, number: int, peers: Sequence[Peer], seconds: float
+    ) -> Mapping[int, ProbeResult]: ...
 
     async def repair(self) -> Sequence[str]: ...
 
@@ -47,8 +49,10 @@ class NodeCommands:
         return [*await self._network.repair()]
 
     async def _probe(self, request: ask.Probe, exchange: Exchange) -> Mapping[str, Any]:
-        if len(request.peers) > MOST_PROBED or not 0 <= request.seconds <= LONGEST_PROBE:
-            raise Invalid(f"a network probe is limited to {MOST_PROBED} nodes and {LONGEST_PROBE:.0f} s")
+        if len(request.peers) > MAX_PROBED_NODES or not 0 <= request.seconds <= MAX_PROBE_SECONDS:
+            raise Invalid(
+                f"a network probe is limited to {MAX_PROBED_NODES} nodes and {MAX_PROBE_SECONDS:.0f} s"
+            )
         peers = [Peer(each["number"], each["address"]) for each in request.peers]
         found = await self._network.probe(request.number, peers, request.seconds)
         return {str(number): asdict(answers) for number, answers in found.items()}
@@ -60,14 +64,14 @@ class NodeCommands:
         return await asyncio.to_thread(self._upgrades.describe)
 
     async def _take(self, request: ask.TakePackage, exchange: Exchange) -> ask.Nothing:
-        await self._upgrades.take(request.name, request.digest, exchange.received())
+        await self._upgrades.receive_package(request.name, request.digest, exchange.received())
         return {}
 
     async def _upgrade(self, request: ask.Upgrade, exchange: Exchange) -> ask.Nothing:
         if request.dry:
             await asyncio.to_thread(self._upgrades.check, request.packages)
         else:
-            await asyncio.to_thread(self._upgrades.begin, request.packages, request.patience)
+            await asyncio.to_thread(self._upgrades.start, request.packages, request.patience)
         return {}
 
     async def _confirm_upgrade(self, request: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:

@@ -24,7 +24,7 @@ _PAUSE = 0.5
 """Seconds between answering a settings change and restarting the daemons."""
 
 
-def shown(config: NodeConfig) -> Mapping[str, Any]:
+def visible_settings(config: NodeConfig) -> Mapping[str, Any]:
     settings = {name: getattr(config, name) for name in (*LISTENERS, *LISTS, "engine_labels", "log_format")}
     return {**settings, "http_proxy": without_password(config.http_proxy)}
 
@@ -35,22 +35,22 @@ class Settings:
     def __init__(self, config: NodeConfig, keep: Callable[..., None]) -> None:
         """Create the handler. `keep` saves changed node settings to disk."""
         self._config = config
-        self._keep = keep
+        self._save = keep
 
     async def change(self, changes: Mapping[str, Any]) -> Mapping[str, Any]:
         """Apply all of the changes or none, and return the resulting settings. The daemons that use a changed setting
         are restarted; containers are not affected."""
         config = nodeconfig.load(self._config.state)
-        new = {name: value for name, value in _checked(changes).items() if value != getattr(config, name)}
+        new = {name: value for name, value in _validate(changes).items() if value != getattr(config, name)}
         for name in LISTENERS:
             if new.get(name):
                 _check_free(new[name])
         if new:
-            self._keep(**new)
+            self._save(**new)
             manager = any(name in (*LISTENERS, "log_format") for name in new)
             agent = any(name not in LISTENERS for name in new)
             asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
-        return shown(replace(config, **new))
+        return visible_settings(replace(config, **new))
 
     def _restart(self, manager: bool, agent: bool) -> None:
         """Terminate the selected daemons. The supervisor or systemd starts them again."""
@@ -61,7 +61,7 @@ class Settings:
                     os.kill(pid, signal.SIGTERM)
 
 
-def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
+def _validate(changes: Mapping[str, Any]) -> Mapping[str, Any]:
     """Validate the changes and return them converted to the settings' types. Raises Invalid. Does no I/O."""
     found: dict[str, Any] = {}
     for name, value in changes.items():

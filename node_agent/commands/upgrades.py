@@ -19,9 +19,9 @@ from node_agent.self_update import installing, packing, standalone
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.nodeconfig import NodeConfig
 
-LARGEST = 1 << 30
+MAX_PACKAGE_SIZE = 1 << 30
 """Maximum size of a package in bytes. Current packages are 20 to 50 MiB."""
-BEGINS_WITHIN = 30.0
+START_TIMEOUT = 30.0
 
 
 class Upgrades:
@@ -46,7 +46,7 @@ class Upgrades:
         """Return the installer's progress. An installer that was killed, for example by a reboot, counts as failed."""
         progress = installing.read(self._directory)
         unfinished = progress.phase in ("installing", "trying")
-        if unfinished and not self._works() and installing.read(self._directory) == progress:
+        if unfinished and not self._installer_is_running() and installing.read(self._directory) == progress:
             return installing.Progress(
                 "failed",
                 (
@@ -56,7 +56,7 @@ class Upgrades:
             )
         return installing.read(self._directory) if unfinished else progress
 
-    async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
+    async def receive_package(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
         """Handle `node.take`: store an uploaded package if its digest matches."""
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
             raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
@@ -66,27 +66,30 @@ class Upgrades:
         with target.open("wb") as file:
             async for piece in pieces:
                 size += len(piece)
-                if size > LARGEST:
+                if size > MAX_PACKAGE_SIZE:
                     break
                 found.update(piece)
                 await asyncio.to_thread(file.write, piece)
-        if size > LARGEST or found.hexdigest() != digest:
+        if size > MAX_PACKAGE_SIZE or found.hexdigest() != digest:
             target.unlink()
-            if size > LARGEST:
-                raise Invalid(f"package {name} is larger than {LARGEST >> 20} MiB")
+            if size > MAX_PACKAGE_SIZE:
+                raise Invalid(f"package {name} is larger than {MAX_PACKAGE_SIZE >> 20} MiB")
             raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")
 
     def check(self, names: Sequence[str]) -> None:
         """Handle `node.upgrade` with `dry`: raise Invalid unless the uploaded packages can be installed."""
         try:
-            installing.check(packing.fitting(self._packages(names), packing.installed()))
+            installing.check(packing.matching_packages(self._packages(names), packing.installed()))
         except (installing.Failure, packing.Unpackable) as error:
             raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
 
-    def begin(self, names: Sequence[str], patience: float) -> None:
+    def start(self, names: Sequence[str], patience: float) -> None:
         """Handle `node.upgrade`: start the installer, and return once it runs independently. It will stop this
         agent."""
-        if installing.read(self._directory).phase in ("installing", "trying") and self._works():
+        if (
+            installing.read(self._directory).phase in ("installing", "trying")
+            and self._installer_is_running()
+        ):
             raise Conflict("this node is already being upgraded: wait for that upgrade to finish")
         job = installing.Job(
             state=self._config.state_dir,
@@ -101,7 +104,7 @@ class Upgrades:
             self._worker = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, cwd="/"
             )
-        end = time.monotonic() + BEGINS_WITHIN
+        end = time.monotonic() + START_TIMEOUT
         while installing.read(self._directory).phase == "none" and time.monotonic() < end:
             time.sleep(0.05)
 
@@ -110,7 +113,7 @@ class Upgrades:
         if installing.read(self._directory).phase == "trying":
             (self._directory / ("good" if good else "bad")).write_text(text)
 
-    def _works(self) -> bool:
+    def _installer_is_running(self) -> bool:
         """Return whether an installer is running."""
         return bool(installing.holder(self._directory / "lock"))
 

@@ -130,7 +130,7 @@ class VolumeCommands:
         return {}
 
     async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
-        hooks = {name: _quieting(still) for name, still in request.hooks.items()}
+        hooks = {name: _freeze_hooks(still) for name, still in request.hooks.items()}
         async with self._storage.moves.snapshot(
             request.number, request.since, hooks, blocks=request.blocks
         ) as frozen:
@@ -143,7 +143,7 @@ class VolumeCommands:
         return await self._storage.moves.settle_group(request.labels, request.copied)
 
     async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
-        still = None if request.still is None else _quieting(request.still)
+        still = None if request.still is None else _freeze_hooks(request.still)
         to = Target(node=request.to, at=request.at) if request.at else None
         sent = self._storage.moves.send(
             request.name,
@@ -191,7 +191,8 @@ class VolumeCommands:
     async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
         moves = self._storage.moves
         hooks = {
-            name: _quieting(still) for name, still in {request.name: request.still, **request.others}.items()
+            name: _freeze_hooks(still)
+            for name, still in {request.name: request.still, **request.others}.items()
         }
         archives = moves.backups.archive({name: moves.data(name) for name in hooks}, moves.hold(hooks))
         async with aclosing(archives) as pieces:
@@ -222,7 +223,7 @@ class VolumeCommands:
             for each in volumes
         ]
         freezes: list[float] = []
-        freeze = moves.hold({each.name: _quieting(each.still) for each in volumes}, freezes.append)
+        freeze = moves.hold({each.name: _freeze_hooks(each.still) for each in volumes}, freezes.append)
         snapshots, errors = await moves.backups.save(jobs, freeze), list[str]()
         for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
             try:
@@ -249,7 +250,7 @@ class VolumeCommands:
         return {"series": await self._storage.moves.restore(repository, request.snapshot, request.number)}
 
 
-def _quieting(still: ask.Still) -> FreezeHooks:
+def _freeze_hooks(still: ask.Still) -> FreezeHooks:
     return FreezeHooks(before=still.get("before", ()), after=still.get("after", ()))
 
 

@@ -22,7 +22,7 @@ from pyswarm.transport.local_socket import gid_of, lets_in, listen
 
 log = logging.getLogger(__name__)
 
-PIECE = 64 * 1024
+CHUNK_SIZE = 64 * 1024
 Dial = Callable[[AsyncIterator[bytes], str], AsyncGenerator[bytes]]
 """Sends bytes to the managers' socket on behalf of a task, and yields the response bytes."""
 
@@ -59,9 +59,9 @@ class DockerRelay:
         self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         group = gid_of(SOCKET_GROUP)
         with listen(self._path, group) as listening:
-            await first_result(self._take_all(listening, group), self._changed.wait())
+            await first_result(self._accept_all(listening, group), self._changed.wait())
 
-    async def _take_all(self, listening: socket.socket, group: int | None) -> None:
+    async def _accept_all(self, listening: socket.socket, group: int | None) -> None:
         """Accept and relay connections. Cancelling closes all of them."""
         loop = asyncio.get_running_loop()
         async with asyncio.TaskGroup() as talks:
@@ -69,15 +69,15 @@ class DockerRelay:
                 connection, _ = await loop.sock_accept(listening)
                 if lets_in(connection, group):
                     reader, writer = await asyncio.open_unix_connection(sock=connection)
-                    talks.create_task(self._talk(reader, writer, calling_task(connection)))
+                    talks.create_task(self._relay(reader, writer, calling_task(connection)))
                 else:
                     connection.close()
 
-    async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task_id: str) -> None:
+    async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task_id: str) -> None:
         """Relay one connection. If it cannot reach the managers, respond with an error in the Engine API's format."""
         begun = False
         try:
-            async with contextlib.aclosing(self._dial(_pieces(reader), task_id)) as answers:
+            async with contextlib.aclosing(self._dial(_read_chunks(reader), task_id)) as answers:
                 async for data in answers:
                     begun = True
                     writer.write(data)
@@ -85,7 +85,7 @@ class DockerRelay:
         except PyswarmError as error:
             log.info("a container's connection to the Docker socket was closed: %s", error)
             if not begun:
-                writer.write(_refusal(str(error)))
+                writer.write(_error_response(str(error)))
         except OSError:
             pass  # the container closed the connection
         finally:
@@ -93,13 +93,13 @@ class DockerRelay:
                 writer.close()
 
 
-async def _pieces(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
+async def _read_chunks(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
     with contextlib.suppress(OSError):
-        while data := await reader.read(PIECE):
+        while data := await reader.read(CHUNK_SIZE):
             yield data
 
 
-def _refusal(text: str) -> bytes:
+def _error_response(text: str) -> bytes:
     body = json.dumps({"message": text}).encode() + b"\n"
     head = (
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\n"

@@ -16,12 +16,12 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
 
     `now` is this machine's time.
     """
-    ways = [facts.Way(**each) for each in request.ways]
+    ways = [facts.ConnectionTest(**each) for each in request.ways]
     found = checks.findings(facts.gather(config, now, request.now, ways, resolving=True))
     return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]
 
 
-def ways_to(managers: Sequence[str]) -> tuple[Way, ...]:
+def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:
     """Return the connections to test for these managers, each given as `HOST:PORT`."""
     places = (each.rpartition(":") for each in managers)
     return tuple(

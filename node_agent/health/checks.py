@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from node_agent.health.facts import Disk, MachineState, Way
+from node_agent.health.facts import ConnectionTest, Disk, MachineState
 from node_agent.health.store import SLOW
 from pyswarm.docker import human
 from pyswarm.host.known_faults import faults
@@ -19,11 +19,11 @@ FULL = 0.02, 512 * MIB
 and this many bytes.
 """
 NEARLY_FULL = 0.10, 5 * GIB
-FEW_FILES = 0.01
-LITTLE_MEMORY = 0.03, 256 * MIB
-CLOCK_OFF = 2.0
+MIN_FREE_INODES = 0.01
+LOW_MEMORY = 0.03, 256 * MIB
+CLOCK_SKEW_WARNING = 2.0
 """A node's clock is reported as a problem if it differs from the managers' clock by this many seconds."""
-CLOCK_WRONG = 60.0
+CLOCK_SKEW_ERROR = 60.0
 RENEWAL_LATE = 7 * 86_400.0
 """A long-lived certificate with fewer than this many seconds left is reported, because it should have been
 renewed much earlier.
@@ -136,7 +136,7 @@ def _space(disk: Disk) -> Iterator[Finding]:
             remedy="`pyswarm system df` shows what uses the space, and `pyswarm system prune` frees it",
             severe=full,
         )
-    elif disk.files and disk.free_files < FEW_FILES * disk.files:
+    elif disk.files and disk.free_files < MIN_FREE_INODES * disk.files:
         yield Finding(
             check="disk",
             text=f"the disk of {disk.path} has only {disk.free_files} free inodes",
@@ -151,7 +151,7 @@ def _below(free: int, size: int, least: tuple[float, int]) -> bool:
 
 
 def memory(facts: MachineState) -> Iterator[Finding]:
-    if facts.memory and _below(facts.memory_free, facts.memory, LITTLE_MEMORY):
+    if facts.memory and _below(facts.memory_free, facts.memory, LOW_MEMORY):
         yield Finding(
             check="memory",
             text=(
@@ -170,13 +170,13 @@ def memory(facts: MachineState) -> Iterator[Finding]:
 
 def clock(facts: MachineState) -> Iterator[Finding]:
     off = abs(facts.clock_offset)
-    if off >= CLOCK_OFF:
+    if off >= CLOCK_SKEW_WARNING:
         side = "ahead of" if facts.clock_offset > 0 else "behind"
         yield Finding(
             check="clock",
             text=f"the clock is {off:.0f} s {side} the managers'",
             remedy="install chrony on each node, or: timedatectl set-ntp true",
-            severe=off >= CLOCK_WRONG,
+            severe=off >= CLOCK_SKEW_ERROR,
         )
 
 
@@ -215,16 +215,17 @@ def names(facts: MachineState) -> Iterator[Finding]:
 def resolvers(facts: MachineState) -> Iterator[Finding]:
     if not facts.silent_nameservers:
         return
-    every = len(facts.silent_nameservers) == len(facts.nameservers or ())
+    silent = facts.silent_nameservers
+    all_silent = len(silent) == len(facts.nameservers or ())
     yield Finding(
         check="dns",
-        text=f"{', '.join(facts.silent_nameservers)} of /etc/resolv.conf {_do(facts.silent_nameservers)} not answer: "
-        + ("external names cannot be resolved" if every else "lookups that try it first are delayed"),
+        text=f"{', '.join(silent)} of /etc/resolv.conf {_do_or_does(silent)} not answer: "
+        + ("external names cannot be resolved" if all_silent else "lookups that try it first are delayed"),
         remedy="configure another nameserver in /etc/resolv.conf, or allow UDP port 53 to the current one",
     )
 
 
-def _do(several: Sequence[str]) -> str:
+def _do_or_does(several: Sequence[str]) -> str:
     return "does" if len(several) == 1 else "do"
 
 
@@ -259,13 +260,13 @@ def store(facts: MachineState) -> Iterator[Finding]:
         )
 
 
-def ways(facts: MachineState) -> Iterator[Finding]:
+def connections(facts: MachineState) -> Iterator[Finding]:
     for way in facts.ways:
         if way.error:
-            yield _closed(way)
+            yield _unreachable_finding(way)
 
 
-def _closed(way: Way) -> Finding:
+def _unreachable_finding(way: ConnectionTest) -> Finding:
     place = f"{way.address}:{way.port}"
     if way.error == "refused":
         return Finding(
@@ -294,5 +295,5 @@ CHECKS: Sequence[Callable[[MachineState], Iterator[Finding]]] = (
     names,
     resolvers,
     store,
-    ways,
+    connections,
 )

@@ -14,8 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from node_agent.health.nameservers import silent
-from node_agent.health.store import Store, look
+from node_agent.health.nameservers import unresponsive
+from node_agent.health.store import Store, inspect_store
 from pyswarm.errors import PyswarmError
 from pyswarm.host.nodeconfig import STATE_DIR, NodeConfig
 from pyswarm.transport import pki
@@ -26,7 +26,7 @@ _ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
 """The kinds of network interface that the kernel must support for container networks."""
-ANSWER_TIME = 2.0
+CONNECT_TIMEOUT = 2.0
 """Seconds that another machine has to accept a connection."""
 
 
@@ -41,7 +41,7 @@ class Disk:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Way:
+class ConnectionTest:
     """A TCP connection to another machine that the health check tests, and its result."""
 
     name: str
@@ -77,14 +77,14 @@ class MachineState:
     """The nameservers that were queried and did not answer."""
     store: Store = field(default_factory=Store)
     """The state of etcd, if this node is a manager."""
-    ways: tuple[Way, ...] = ()
+    ways: tuple[ConnectionTest, ...] = ()
 
 
 def gather(
     config: NodeConfig | None,
     now: float,
     managers_now: float,
-    others: Iterable[Way] = (),
+    others: Iterable[ConnectionTest] = (),
     *,
     resolving: bool = False,
 ) -> MachineState:
@@ -92,23 +92,23 @@ def gather(
     seconds if some of them do not answer."""
     nameservers = _nameservers()
     with ThreadPoolExecutor(max_workers=32) as pool:
-        ways = list(pool.map(_tried, others))
+        ways = list(pool.map(_test_connection, others))
         programs = dict(zip(PROGRAMS, pool.map(_version, PROGRAMS), strict=True))
     return replace(
-        at_hand(config, now),
+        gather_cheap(config, now),
         kernel=platform.release(),
         missing_modules=_missing_links(),
         controllers=_controllers(),
         programs=programs,
         clock_offset=now - managers_now,
         nameservers=nameservers,
-        silent_nameservers=tuple(silent(nameservers)) if resolving else (),
-        store=look(config) if config is not None and config.role == "manager" else Store(),
+        silent_nameservers=tuple(unresponsive(nameservers)) if resolving else (),
+        store=inspect_store(config) if config is not None and config.role == "manager" else Store(),
         ways=tuple(ways),
     )
 
 
-def at_hand(config: NodeConfig | None, now: float) -> MachineState:
+def gather_cheap(config: NodeConfig | None, now: float) -> MachineState:
     """Gather only the facts that are cheap to read and change while a node runs."""
     memory = meminfo()
     since = until = 0.0
@@ -191,13 +191,13 @@ def _nameservers() -> tuple[str, ...]:
     return ()
 
 
-def _tried(way: Way) -> Way:
+def _test_connection(way: ConnectionTest) -> ConnectionTest:
     try:
-        socket.create_connection((way.address, way.port), ANSWER_TIME).close()
+        socket.create_connection((way.address, way.port), CONNECT_TIMEOUT).close()
     except ConnectionRefusedError:
         return replace(way, error="refused")
     except TimeoutError:
-        return replace(way, error=f"no answer in {ANSWER_TIME:.0f} s")
+        return replace(way, error=f"no answer in {CONNECT_TIMEOUT:.0f} s")
     except OSError as error:
         return replace(way, error=error.strerror or str(error))
     return way

@@ -19,7 +19,7 @@ UNHEALTHY_PERIOD = 60.0
 """Seconds between full health checks, for a node without problems and for one with problems. A full check
 starts a dozen programs.
 """
-AT_HAND = ("disk", "memory", "certificate")
+CHEAP_CHECKS = ("disk", "memory", "certificate")
 """The checks that are cheap to run. Only their findings keep new tasks off a node, because a node that
 already runs containers cannot have the other severe problems.
 """
@@ -35,13 +35,13 @@ class HealthMonitor:
         self._config = config
         self._clock = clock
         self._due = clock.monotonic() + HEALTHY_PERIOD
-        self._thorough: Sequence[Finding] = ()
+        self._full_findings: Sequence[Finding] = ()
         self._suspect_checks: set[str] = set()
         self._offset = 0.0
 
     def findings(self) -> tuple[Finding, ...]:
-        state = facts.at_hand(self._config(), self._clock.now())
-        minor = (*checks.clock(replace(state, clock_offset=self._offset)), *self._thorough)
+        state = facts.gather_cheap(self._config(), self._clock.now())
+        minor = (*checks.clock(replace(state, clock_offset=self._offset)), *self._full_findings)
         return (*checks.findings(state), *(replace(each, severe=False) for each in minor))
 
     def examine(self, request: Examine) -> Sequence[Mapping[str, Any]]:
@@ -65,13 +65,13 @@ class HealthMonitor:
             return
         now, managers = self._clock.now(), self._config().managers
         ways = (
-            [facts.Way(**each) for each in health.ways_to(managers)]
+            [facts.ConnectionTest(**each) for each in health.connection_tests(managers)]
             if "ports" in self._suspect_checks
             else ()
         )
         state = await asyncio.to_thread(
             facts.gather, self._config(), now, now, ways, resolving="dns" in self._suspect_checks
         )
-        self._thorough = [each for each in checks.findings(state) if each.check not in AT_HAND]
-        self._suspect_checks = {each.check for each in self._thorough}
-        self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._thorough else HEALTHY_PERIOD)
+        self._full_findings = [each for each in checks.findings(state) if each.check not in CHEAP_CHECKS]
+        self._suspect_checks = {each.check for each in self._full_findings}
+        self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._full_findings else HEALTHY_PERIOD)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.pki import ETCD_NAME
 
-ANSWER_TIME = 3.0
+REQUEST_TIMEOUT = 3.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +36,7 @@ class _LocalConnection(http.client.HTTPConnection):
     """A TLS connection to the loopback address, whose certificate is checked against etcd's name."""
 
     def __init__(self, port: int, context: ssl.SSLContext) -> None:
-        super().__init__("127.0.0.1", port, timeout=ANSWER_TIME)
+        super().__init__("127.0.0.1", port, timeout=REQUEST_TIMEOUT)
         self._context = context
 
     def connect(self) -> None:
@@ -44,7 +44,7 @@ class _LocalConnection(http.client.HTTPConnection):
         self.sock = self._context.wrap_socket(plain, server_hostname=ETCD_NAME)
 
 
-def look(config: NodeConfig) -> Store:
+def inspect_store(config: NodeConfig) -> Store:
     try:
         context = ssl.create_default_context(cafile=str(config.store_roots))
         context.load_cert_chain(config.certs / "node.pem", config.certs / "node.key")

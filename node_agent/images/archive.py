@@ -29,9 +29,9 @@ from pyswarm.images.references import familiar, parse
 
 INDEX = "manifest.json"
 """The file that lists an archive's images with their configurations, names and layers."""
-KNOWN = "pyswarm.json"
+ORIGINS_FILE = "pyswarm.json"
 """pyswarm's addition to an archive: for each image id, its digest in each repository and the matching manifests."""
-_MOST_MANIFESTS = 100
+_MAX_MANIFESTS = 100
 _COMPRESSIONS = ((b"\x1f\x8b", gzip.GzipFile), (b"BZh", bz2.BZ2File), (b"\xfd7zXZ", lzma.LZMAFile))
 
 
@@ -55,13 +55,13 @@ class Archives:
                 image = self._library.get(reference)
                 made.append(work / f"{number}.tar")
                 await self._buildah.run(
-                    "push", image.id, f"docker-archive:{made[-1]}{_named(image, reference)}"
+                    "push", image.id, f"docker-archive:{made[-1]}{_name_suffix(image, reference)}"
                 )
-                known[image.id] = self._known(image)
+                known[image.id] = self._origin_entry(image)
             archives = {path: await asyncio.to_thread(_index, path) for path in made}
-            await asyncio.to_thread(oci_layout.merge, archives, target, {KNOWN: known})
+            await asyncio.to_thread(oci_layout.merge, archives, target, {ORIGINS_FILE: known})
 
-    def _known(self, image: StoredImage) -> Mapping[str, Any]:
+    def _origin_entry(self, image: StoredImage) -> Mapping[str, Any]:
         manifests = self._store.manifests(image).values()
         return {
             "digests": dict(self._origins.digests(image)),
@@ -72,11 +72,13 @@ class Archives:
         """Load the images of a Docker archive, or only those for `platforms`. Returns their names, or the ids of
         unnamed ones."""
         with self._buildah.scratch("load") as work:
-            return await self._load(await asyncio.to_thread(_plain, source, work / "images.tar"), platforms)
+            return await self._load(
+                await asyncio.to_thread(_decompress, source, work / "images.tar"), platforms
+            )
 
     async def _load(self, source: Path, platforms: Sequence[str]) -> Sequence[str]:
         loaded: list[str] = []
-        known = await asyncio.to_thread(_read_known, source)
+        known = await asyncio.to_thread(_read_origins, source)
         for number, found in enumerate(await asyncio.to_thread(names, source)):
             if platforms and await asyncio.to_thread(_platform, source, number) not in platforms:
                 continue
@@ -85,16 +87,16 @@ class Archives:
             )
             for name in found:
                 await self._names.give(image_id, parse(name).made_name)
-            self._remember(image_id, known.get(image_id))
+            self._record_origins(image_id, known.get(image_id))
             loaded += [familiar(name) for name in found] or [f"sha256:{image_id}"]
         return loaded
 
-    def _remember(self, image_id: str, known: object) -> None:
+    def _record_origins(self, image_id: str, known: object) -> None:
         """Record the digests that the archive lists for an image, but only those that its manifests confirm."""
         if not isinstance(known, dict):
             return
         found = cast("Mapping[str, Any]", known)
-        texts = list(_texts(found.get("manifests")))[:_MOST_MANIFESTS]
+        texts = list(_texts(found.get("manifests")))[:_MAX_MANIFESTS]
         data = [text.encode(errors="surrogateescape") for text in texts if len(text) <= MANIFEST_LIMIT]
         manifests = {f"sha256:{hashlib.sha256(each).hexdigest()}": each for each in data}
         proofs: dict[str, bytes] = {}
@@ -110,7 +112,7 @@ class Archives:
                 self._origins.note(image_id, repository, digest)
 
 
-def _plain(archive: Path, target: Path) -> Path:
+def _decompress(archive: Path, target: Path) -> Path:
     """Return the archive, or `target` with its decompressed contents if it is compressed. Raises Invalid."""
     with archive.open("rb") as file:
         start = file.read(8)
@@ -131,7 +133,7 @@ def _texts(value: object) -> Iterator[str]:
     )
 
 
-def _named(image: StoredImage, reference: str) -> str:
+def _name_suffix(image: StoredImage, reference: str) -> str:
     """Return `:NAME` for the image's name in an archive; nothing if the reference is an id."""
     with suppress(Invalid):
         wanted = parse(reference)
@@ -152,10 +154,10 @@ def _read(path: Path, name: str) -> object:
         ) from None
 
 
-def _read_known(path: Path) -> Mapping[str, Any]:
-    """Return the contents of KNOWN; empty for an archive that another tool wrote."""
+def _read_origins(path: Path) -> Mapping[str, Any]:
+    """Return the contents of ORIGINS_FILE; empty for an archive that another tool wrote."""
     try:
-        found = _read(path, KNOWN)
+        found = _read(path, ORIGINS_FILE)
     except Invalid:
         return {}
     return cast("Mapping[str, Any]", found) if isinstance(found, dict) else {}

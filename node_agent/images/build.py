@@ -78,7 +78,7 @@ def _cache_repository(entry: str) -> str:
 
 
 def build_flags(request: BuildImage, ulimits: Mapping[str, int]) -> Sequence[str]:
-    """Return buildah's flags for a request. `ulimits` apply unless the request sets them. Pure."""
+    """Return buildah's flags for a request. `ulimits` apply unless the request sets them. Does no I/O."""
     # Without --force-rm the container of a failed step would keep its image from ever being removed.
     flags: list[str] = ["--layers", *_isolation(request), "--identity-label=false", "--force-rm"]
     flags += ["--cap-add=all"] if request.privileged else [f"--cap-add={','.join(_CAPABILITIES)}"]

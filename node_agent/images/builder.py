@@ -33,7 +33,7 @@ from pyswarm.images.dockerignore import dockerfile_text, ignore_file_of, include
 from pyswarm.images.instructions import instructions
 from pyswarm.images.references import insecure, parse
 
-OF_CONTAINER = "made of container "
+COMMIT_PREFIX = "made of container "
 """In an image's history, this precedes the id of the container that was committed and the id of that container's
 image."""
 _CHANGES = (
@@ -138,7 +138,7 @@ class Builder:
             self._buildah.scratch("build") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
-            _short(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
+            _short_path(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
             environment = self._buildah.trusting(self._insecure_names(request, translation.text), work)
             environment["TMPDIR"] = str(tmp)
@@ -190,8 +190,8 @@ class Builder:
         async def fill(container: str) -> None:
             await asyncio.to_thread(_copy_layer, made, self._store.written(container))
 
-        return await self._filled(
-            image_id, fill, made, f"{OF_CONTAINER}{made.container}; on sha256:{image_id}; "
+        return await self._create_from(
+            image_id, fill, made, f"{COMMIT_PREFIX}{made.container}; on sha256:{image_id}; "
         )
 
     async def take(self, files: Path, made: ImageMetadata) -> str:
@@ -206,15 +206,15 @@ class Builder:
             if not empty:
                 await self._buildah.run("add", "--quiet", container, str(files), "/")
 
-        return await self._filled("scratch", fill, made)
+        return await self._create_from("scratch", fill, made)
 
-    async def _filled(
+    async def _create_from(
         self, base: str, fill: Callable[[str], Awaitable[None]], made: ImageMetadata, history: str = ""
     ) -> str:
         """Create an image from `base` and the files that `fill` writes into a container of it. `history` is the comment
         of the new history entry."""
         base, onbuild = await self._without_triggers(base)
-        configured = await self._configured(base, made.instructions) if made.instructions else ""
+        configured = await self._with_config(base, made.instructions) if made.instructions else ""
         base, added = await self._without_triggers(configured or base)
         container = f"commit-{RandomIds().new_id()}"
         await self._buildah.run("from", "--pull=never", "--name", container, base)
@@ -247,7 +247,7 @@ class Builder:
             return base, ()
         return await stripped(self._library, base), triggers(self._library, base)
 
-    async def _configured(self, base: str, changes: Sequence[str]) -> str:
+    async def _with_config(self, base: str, changes: Sequence[str]) -> str:
         """Return a copy of an image with a changed configuration. Raises Invalid for an instruction that would change
         files."""
         for each in instructions("\n".join(changes)):
@@ -259,7 +259,7 @@ class Builder:
 
 
 @contextmanager
-def _short(directory: Path) -> Generator[Path]:
+def _short_path(directory: Path) -> Generator[Path]:
     """Yield a short path to a directory. buildah creates SSH agent sockets below it, whose paths are limited to 107
     bytes."""
     with tempfile.TemporaryDirectory(dir="/run", prefix="pyswarm-build-") as place:

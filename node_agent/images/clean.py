@@ -16,8 +16,8 @@ from pyswarm.docker.pruning import Chosen
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.images.references import familiar, parse
 
-_OLD_ENOUGH = 3600.0
-DISK_FULL, DISK_ENOUGH = 0.85, 0.80
+_MIN_AGE = 3600.0
+HIGH_THRESHOLD, LOW_THRESHOLD = 0.85, 0.80
 """Garbage collection starts when this much of the disk is used, and stops below the second value (kubelet's
 defaults)."""
 
@@ -37,7 +37,7 @@ class Cleaner:
         Raises Conflict while a task on this node uses the image, but `force` still removes the name. With `parents`,
         unnamed parent images without other children are removed too."""
         image = self._library.get(reference)
-        names = _named(image, reference)
+        names = _matching_names(image, reference)
         if force and not names and "@" in reference:  # other repositories' names stay
             repository = familiar(reference.partition("@")[0])
             names = [name for name in image.names if familiar(name).rpartition(":")[0] == repository]
@@ -92,7 +92,7 @@ class Cleaner:
         removed. With `steps`, only build cache is removed. The node's copies of build contexts count as build cache."""
         size = self._library.disk_use()
         used = await self._needed(keep)
-        old = self._library.clock.now() - _OLD_ENOUGH
+        old = self._library.clock.now() - _MIN_AGE
         doomed = [
             image
             for image in self._library.store.images()
@@ -100,7 +100,7 @@ class Cleaner:
             and (image.cache or not steps)
             and _prunable(image, all_images, old)
             and (before is None or image.created < before)
-            and self._labelled(image, labels, without)
+            and self._matches_labels(image, labels, without)
         ]
         gone = [image.id for image in doomed if await self._try_remove(image)]
         if not labels:
@@ -114,7 +114,7 @@ class Cleaner:
         kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
         return kept.union(await self._holders.used())
 
-    def _labelled(self, image: StoredImage, wanted: Sequence[str], unwanted: Sequence[str]) -> bool:
+    def _matches_labels(self, image: StoredImage, wanted: Sequence[str], unwanted: Sequence[str]) -> bool:
         if not wanted and not unwanted:
             return True
         labels = self._library.store.config(image).labels
@@ -127,21 +127,21 @@ class Cleaner:
 
         Old build cache goes first, then images from a registry that have been unused for an hour, least recently used
         first. Images built in the cluster stay, because there may be no other copy."""
-        full = full or self._full
-        if full() < DISK_FULL:
+        full = full or self._disk_usage
+        if full() < HIGH_THRESHOLD:
             return []
-        await self._mirrors.prune(self._library.clock.now() - _OLD_ENOUGH)
+        await self._mirrors.prune(self._library.clock.now() - _MIN_AGE)
         used = await self._needed(keep)
         gone: list[str] = []
         for image in self._collectable(used):
-            if full() < DISK_ENOUGH:
+            if full() < LOW_THRESHOLD:
                 break
             if await self._try_remove(image):
                 gone.append(image.id)
         return gone
 
     def _collectable(self, used: Collection[str]) -> Sequence[StoredImage]:
-        old = self._library.clock.now() - _OLD_ENOUGH
+        old = self._library.clock.now() - _MIN_AGE
         last: dict[str, float] = {}
         for reference, pulled in self._pulls.pull_times().items():
             image = self._library.store.find(reference)
@@ -154,7 +154,7 @@ class Cleaner:
         pulled_ids = sorted((when, id) for id, when in last.items() if id in images and when < old)
         return [*steps, *(images[id] for _, id in pulled_ids)]
 
-    def _full(self) -> float:
+    def _disk_usage(self) -> float:
         """Return the used fraction of the store's file system."""
         found = shutil.disk_usage(self._library.buildah.root if self._library.buildah.root.exists() else "/")
         return found.used / (found.used + found.free)
@@ -169,7 +169,7 @@ class Cleaner:
         return True
 
 
-def _named(image: StoredImage, reference: str) -> Sequence[str]:
+def _matching_names(image: StoredImage, reference: str) -> Sequence[str]:
     """Return the image's names that a reference matches; none if the reference is an id or a digest."""
     try:
         return meant(image, parse(reference))

@@ -16,7 +16,7 @@ from contextlib import aclosing, suppress
 from typing import TypeVar
 
 from node_agent.images.transfer import CHUNK, Piece
-from node_agent.peer_transfer import ANY_NODE, MOST, Direct, ExpectedTransfer, Target
+from node_agent.peer_transfer import ANY_NODE, MAX_CONNECTIONS, ExpectedTransfer, PeerTransfers, Target
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 
@@ -27,15 +27,15 @@ Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]
 _NAME = "an image"
 _HEADER = struct.Struct("!BI")
 """The lengths of a piece's name and data. An empty name ends the transfer, which the receiver acknowledges."""
-_LARGEST_PIECE = 16 * CHUNK
+_MAX_CHUNK = 16 * CHUNK
 
 
 class DirectImages:
     """This node's end of direct image transfers."""
 
-    def __init__(self, direct: Direct) -> None:
+    def __init__(self, direct: PeerTransfers) -> None:
         self._direct = direct
-        self._threads = ThreadPoolExecutor(4 * MOST, "image")
+        self._threads = ThreadPoolExecutor(4 * MAX_CONNECTIONS, "image")
         self._broken: set[str] = set()
         """The references whose last direct transfer broke. The next attempt goes through the manager."""
 
@@ -52,7 +52,7 @@ class DirectImages:
                 await until_first(first, arrival)
                 if arrival.done():
                     self._broken.add(reference)
-                    while piece := await self._on(arrival.result(), _receive):
+                    while piece := await self._run_blocking(arrival.result(), _receive):
                         yield piece
                     self._broken.discard(reference)
                     # The manager ends the stream once it has recorded this node as a source for others.
@@ -66,16 +66,16 @@ class DirectImages:
 
     async def connect(self, to: Target, token: str) -> ssl.SSLSocket | None:
         """Connect to a node that expects an image. Returns None if it is unreachable."""
-        return await self._direct.reach(to, _NAME, token)
+        return await self._direct.connect(to, _NAME, token)
 
     async def send(self, connection: ssl.SSLSocket, pieces: AsyncIterator[Piece]) -> None:
         """Send an image. Raises Unavailable if the connection breaks."""
         async for name, data in pieces:
             frame = _HEADER.pack(len(name), len(data)) + name.encode() + data
-            await self._on(connection, lambda connection, frame=frame: connection.sendall(frame))
-        await self._on(connection, _finish)
+            await self._run_blocking(connection, lambda connection, frame=frame: connection.sendall(frame))
+        await self._run_blocking(connection, _finish)
 
-    async def _on(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
+    async def _run_blocking(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
         """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
         doing = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
         try:
@@ -100,7 +100,7 @@ def _receive(connection: ssl.SSLSocket) -> Piece | None:
     if not name:
         connection.sendall(b"\n")
         return None
-    if size > _LARGEST_PIECE:
+    if size > _MAX_CHUNK:
         raise ValueError(f"the sender announced a message of {size} bytes, which is over the limit")
     return _exactly(connection, name).decode(), _exactly(connection, size)
 

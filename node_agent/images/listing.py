@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from node_agent.images.builder import OF_CONTAINER
+from node_agent.images.builder import COMMIT_PREFIX
 from node_agent.images.library import Library
 from node_agent.images.mounts import Holders
 from node_agent.images.naming import familiar_names
@@ -128,7 +128,7 @@ def made_of(raw: Mapping[str, Any]) -> Mapping[str, str]:
     """Return the container that an image was committed from, and that container's image. Both are empty for other
     images."""
     comment = str((raw.get("history") or [{}])[-1].get("comment") or "")
-    found = re.search(rf"{OF_CONTAINER}(\w+);(?: on (\S+);)?", comment)
+    found = re.search(rf"{COMMIT_PREFIX}(\w+);(?: on (\S+);)?", comment)
     container, parent = found.groups("") if found is not None else ("", "")
     return {"Container": container, "Parent": parent}
 

@@ -78,10 +78,10 @@ class MirrorUpdate:
     def begin(self) -> None:
         """Remove the files that are gone or have changed, and create the new directories."""
         for path in self._removed:
-            (os.rmdir if self._old[path].kind == "directory" else os.unlink)(self._at(path))
+            (os.rmdir if self._old[path].kind == "directory" else os.unlink)(self._full_path(path))
         for path in self._created:
             if self._new[path].kind == "directory":
-                os.mkdir(self._at(path))
+                os.mkdir(self._full_path(path))
 
     def write(self, message: bytes) -> None:
         """Write the file contents in one of the client's messages."""
@@ -92,7 +92,7 @@ class MirrorUpdate:
             path, end = self.wanted[self._complete], FRAME.size + FRAME.unpack_from(rest)[0]
             data, rest = rest[FRAME.size : end], rest[end:]
             if self._file is None:
-                self._file, self._digest = open(self._at(path), "xb"), hashlib.sha256()  # noqa: SIM115 - see `close`
+                self._file, self._digest = open(self._full_path(path), "xb"), hashlib.sha256()  # noqa: SIM115 - see `close`
             self._file.write(data)
             self._digest.update(data)
             if end == FRAME.size:
@@ -108,16 +108,18 @@ class MirrorUpdate:
         new = self._new
         for path in self._created:
             if new[path].kind == "symlink":
-                os.symlink(new[path].link, self._at(path))
+                os.symlink(new[path].link, self._full_path(path))
             elif new[path].kind == "hardlink":
-                os.link(self._at(new[path].link), self._at(path))
+                os.link(self._full_path(new[path].link), self._full_path(path))
                 new[path] = new[path]._replace(digest=new[new[path].link].digest)
         touched = {path for path, entry in new.items() if self._old.get(path) != entry}.union(self._created)
         touched.update(path.rpartition("/")[0] for path in (*self._removed, *self._created))
         for path in sorted(touched & new.keys(), reverse=True):
             if new[path].kind != "symlink":
-                os.chmod(self._at(path), new[path].mode)
-            os.utime(self._at(path), ns=(new[path].mtime_ns, new[path].mtime_ns), follow_symlinks=False)
+                os.chmod(self._full_path(path), new[path].mode)
+            os.utime(
+                self._full_path(path), ns=(new[path].mtime_ns, new[path].mtime_ns), follow_symlinks=False
+            )
         return new
 
     def close(self) -> None:
@@ -125,7 +127,7 @@ class MirrorUpdate:
         if file is not None:
             file.close()
 
-    def _at(self, path: str) -> str:
+    def _full_path(self, path: str) -> str:
         return f"{self._root}/{path}"
 
 

@@ -23,8 +23,8 @@ from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.context_listing import MOST_ENTRIES, Entry, part_digest, split
 
-MOST_MIRRORS = 32
-UNUSED_FOR = 7 * 86_400.0
+MAX_MIRRORS = 32
+MAX_IDLE = 7 * 86_400.0
 """Seconds after which an unused mirror is removed."""
 _NAME = re.compile(r"[0-9a-f]{32}")
 _PATHS_PER_MESSAGE = 500
@@ -84,7 +84,7 @@ class Mirrors:
             finally:
                 mirror.builds -= 1
                 mirror.build_ended.set()
-        await self.prune(self._clock.now() - UNUSED_FOR)
+        await self.prune(self._clock.now() - MAX_IDLE)
 
     @asynccontextmanager
     async def _using(self, name: str) -> AsyncGenerator[_Mirror]:
@@ -143,14 +143,14 @@ class Mirrors:
         return listing
 
     async def prune(self, before: float) -> None:
-        """Remove the mirrors that were last used before this Unix time, and the oldest ones beyond MOST_MIRRORS."""
+        """Remove the mirrors that were last used before this Unix time, and the oldest ones beyond MAX_MIRRORS."""
         roots = self.directory.iterdir() if self.directory.is_dir() else ()
         idle = [
             root for root in roots if root.name not in self._mirrors or not self._mirrors[root.name].users
         ]
         newest_first = sorted(((root.stat().st_mtime, root.name) for root in idle), reverse=True)
         for number, (used, name) in enumerate(newest_first):
-            if used < before or number >= MOST_MIRRORS:
+            if used < before or number >= MAX_MIRRORS:
                 async with self._using(name) as mirror:
                     if mirror.users == 1:
                         async with mirror.changing:

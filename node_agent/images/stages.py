@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from node_agent.images.context_files import ContextFiles
 from node_agent.images.dockerfile import Step, Translation, resume
-from node_agent.images.dockerfile.output import STAGE, shown
+from node_agent.images.dockerfile.output import STAGE, count_user_steps
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from node_agent.images.step_cache import StepCache
@@ -116,7 +116,7 @@ class StageBuilder:
 
     def _report(self, heading: str, steps: Sequence[Step], images: Sequence[str]) -> None:
         """Report the cached steps in the format of buildah's own output."""
-        total, count = shown(steps), 0
+        total, count = count_user_steps(steps), 0
         for number, (step, image_id) in enumerate(zip(steps, images, strict=False)):
             if step.original:
                 count += 1

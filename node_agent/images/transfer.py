@@ -32,7 +32,7 @@ CHUNK = 256 * 1024
 PROOF = "proof-"
 """The prefix of the names of the original manifests."""
 _DOCKER = "application/vnd.docker."
-MOST_FILES = 1_000
+MAX_FILES = 1_000
 _FILE = re.compile(r"[0-9a-f]{64}(?:@([0-9]{1,15}))?|manifest\.json|version|proof-[0-9]{1,3}")
 _PARTIAL = re.compile(r"(sha256:[0-9a-f]{64})@([0-9]{1,15})")
 
@@ -95,8 +95,8 @@ class Download:
             found = _FILE.fullmatch(name)
             if found is None:
                 raise Invalid(f"the image transfer contains the unexpected file {name!r}")
-            if len(proofs) + len(self._sizes) > MOST_FILES:
-                raise Invalid(f"the image transfer contains more than {MOST_FILES} files")
+            if len(proofs) + len(self._sizes) > MAX_FILES:
+                raise Invalid(f"the image transfer contains more than {MAX_FILES} files")
             if name.startswith(PROOF):
                 proofs[name] = proofs.get(name, b"") + data
                 if len(proofs[name]) > MANIFEST_LIMIT:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from node_agent.interfaces import LogLine
 
-LONGEST = 16 * 1024
+MAX_LINE = 16 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class LineJoiner:
         start = self._unfinished.pop(piece.stream, None)
         line = piece if start is None else replace(start, data=start.data + piece.data)
         complete = line.data.endswith(b"\n")
-        if not complete and len(line.data) < LONGEST:
+        if not complete and len(line.data) < MAX_LINE:
             self._unfinished[line.stream] = line
             return None
         return line, self._part(line, last=complete)

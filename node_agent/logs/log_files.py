@@ -30,7 +30,7 @@ DEFAULT_MAX_SIZE = 20 << 20
 DEFAULT_MAX_FILES = 5
 """The defaults of Docker's `local` log driver. Without limits, logs fill disks."""
 _CHUNK = 1 << 18
-_PIECE = 1 << 12
+_BLOCK_SIZE = 1 << 12
 _HEAD = 64
 """Number of bytes at the start of a log line that hold its time and stream."""
 _TICK = 2.0
@@ -129,7 +129,7 @@ def end_at(descriptor: int, nanos: int) -> int:
 def _after_newline(descriptor: int, offset: int, end: int) -> int:
     """Return the offset of the next line, or `end` if none begins before that."""
     while offset < end:
-        block = os.pread(descriptor, min(_PIECE, end - offset), offset)
+        block = os.pread(descriptor, min(_BLOCK_SIZE, end - offset), offset)
         found = block.find(b"\n")
         if found >= 0 or not block:
             return min(offset + found + 1, end) if block else end
@@ -283,13 +283,13 @@ class Logs:
         try:
             files.open()
             await asyncio.to_thread(_position, files, wanted)
-            source = self._followed(task_id, files, wanted.until) if wanted.follow else _stored(files)
+            source = self._followed(task_id, files, wanted.until) if wanted.follow else _existing_lines(files)
             chosen = _LineFilter(wanted, files.written())
             async for lines in source:
                 found = chosen.of(lines)
                 if found:
                     yield found
-                if chosen.over:
+                if chosen.done:
                     return
         finally:
             files.close()
@@ -307,7 +307,7 @@ class Logs:
                 if not subscriptions:
                     subscriptions = self._subscribe(task_id, wake)
                 changed.clear()
-                ended = self._ended(task_id)
+                ended = self._is_complete(task_id)
                 while (lines := _next(files)) is not None:
                     yield lines
                     await asyncio.sleep(0)
@@ -341,7 +341,7 @@ class Logs:
                 self._inotify.close()
                 self._inotify = None
 
-    def _ended(self, task_id: str) -> bool:
+    def _is_complete(self, task_id: str) -> bool:
         """Return whether the log is complete: the exit code was written (which happens after the last line), or the
         container or its monitor is gone. A restart does not complete it."""
         if self._paths.restarting(task_id).exists():
@@ -370,7 +370,7 @@ class Logs:
             if _numbered(path, 1).exists():
                 _reopen(control)
             return False
-        if not self._ended(task_id):
+        if not self._is_complete(task_id):
             _shift(path, limit.max_files)
             return _reopen(control)
         return False
@@ -389,7 +389,7 @@ class _LineFilter:
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
         self._parser = Parser("")
-        self.over = False
+        self.done = False
         """Whether all remaining lines are newer than `until`."""
 
     def of(self, lines: Sequence[bytes]) -> Sequence[bytes]:
@@ -403,7 +403,7 @@ class _LineFilter:
             if self._last and line.nanos > self._last:
                 if not self._in_order:
                     continue
-                self.over = True
+                self.done = True
                 break
             found.append(text)
         return found
@@ -431,7 +431,7 @@ def _position(files: _Files, wanted: Wanted) -> None:
         files.start(index, 0)
 
 
-async def _stored(files: _Files) -> AsyncIterator[list[bytes]]:
+async def _existing_lines(files: _Files) -> AsyncIterator[list[bytes]]:
     """Yield the lines that exist now, up to the end of the newest file."""
     while files.descriptors:
         lines = await asyncio.to_thread(files.read)

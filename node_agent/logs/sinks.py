@@ -26,8 +26,8 @@ LOCAL_SYSLOG = "/dev/log"
 TIMEOUT = 5.0
 """The timeout in seconds for connecting to a server or sending a message."""
 _CHUNK = 1420
-_MOST_CHUNKS = 128
-_LONGEST_ACK = 256
+_MAX_CHUNKS = 128
+_MAX_ACK = 256
 _TRUE = ("1", "t", "T", "true", "TRUE", "True")
 """The spellings of true in Go's strconv.ParseBool."""
 _LEVELS = {"stdout": 6, "stderr": 3}
@@ -72,7 +72,7 @@ def open_sink(driver: str, options: Mapping[str, str], origin: Origin) -> Sink:
     )
 
 
-def _connected(address: str, port: int) -> socket.socket:
+def _connect(address: str, port: int) -> socket.socket:
     """Connect a socket to `udp://host:port`, `tcp://host:port`, `unix:///path` or `unixgram:///path`."""
     where = urlsplit(address)
     if where.scheme in ("unix", "unixgram"):
@@ -113,7 +113,7 @@ def _text(line: LogLine) -> str:
 
 def _syslog(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options.get("syslog-address", "")
-    connection = _connected(address.replace("tcp+tls", "tcp") or f"unixgram://{LOCAL_SYSLOG}", 514)
+    connection = _connect(address.replace("tcp+tls", "tcp") or f"unixgram://{LOCAL_SYSLOG}", 514)
     if address.startswith("tcp+tls:"):
         connection = _tls(options).wrap_socket(connection, server_hostname=urlsplit(address).hostname)
     form = options.get("syslog-format", "")
@@ -201,7 +201,7 @@ def _field(name: str, value: bytes) -> bytes:
 
 def _gelf(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options["gelf-address"]
-    connection = _connected(address, 12201)
+    connection = _connect(address, 12201)
     compression = options.get("gelf-compression-type", "gzip")
     pack = {"none": bytes, "zlib": zlib.compress, "gzip": gzip.compress}[compression]
 
@@ -236,7 +236,7 @@ def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
     if len(message) <= _CHUNK:
         return [message]
     pieces = [message[at : at + _CHUNK] for at in range(0, len(message), _CHUNK)]
-    if len(pieces) > _MOST_CHUNKS:
+    if len(pieces) > _MAX_CHUNKS:
         return []
     head = b"\x1e\x0f" + name
     return [head + bytes((number, len(pieces))) + piece for number, piece in enumerate(pieces)]
@@ -247,7 +247,7 @@ def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
 
 def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options.get("fluentd-address", "localhost:24224")
-    connection = _connected(address if "://" in address else f"tcp://{address}", 24224)
+    connection = _connect(address if "://" in address else f"tcp://{address}", 24224)
     if address.startswith("tls://"):
         connection = ssl.create_default_context().wrap_socket(
             connection, server_hostname=urlsplit(address).hostname
@@ -267,9 +267,9 @@ class _AcknowledgedSink(Sink):
             self._connection.sendall(b"\x94" + message[1:] + _packed_map({"chunk": chunk.decode()}))
             answer = b""
             while chunk not in answer:  # the answer is {"ack": chunk}
-                more = self._connection.recv(_LONGEST_ACK)
+                more = self._connection.recv(_MAX_ACK)
                 answer += more
-                if not more or len(answer) > _LONGEST_ACK:
+                if not more or len(answer) > _MAX_ACK:
                     raise ConnectionError("fluentd did not acknowledge the message")
 
 
@@ -291,14 +291,14 @@ def fluentd_message(
         record |= {"partial_ordinal": str(part.ordinal), "partial_last": str(part.last).lower()}
     seconds, nanos = divmod(line.nanos, 10**9)
     moment = struct.pack(">BBII", 0xD7, 0, seconds, nanos) if precise else struct.pack(">BI", 0xCE, seconds)
-    return b"\x93" + _packed(origin.tag) + moment + _packed_map(record)
+    return b"\x93" + _packed_string(origin.tag) + moment + _packed_map(record)
 
 
-def _packed(text: str) -> bytes:
+def _packed_string(text: str) -> bytes:
     data = text.encode()
     return struct.pack(">BI", 0xDB, len(data)) + data
 
 
 def _packed_map(record: Mapping[str, str]) -> bytes:
-    pairs = b"".join(_packed(key) + _packed(value) for key, value in record.items())
+    pairs = b"".join(_packed_string(key) + _packed_string(value) for key, value in record.items())
     return struct.pack(">BH", 0xDE, len(record)) + pairs

@@ -40,7 +40,7 @@ class AttachedTasks:
             with contextlib.suppress(ValueError, TypeError, KeyError):
                 self._tasks[path.stem] = _load(path.read_text())
 
-    def remember(self, task_id: str, attached: AttachedTask) -> None:
+    def save(self, task_id: str, attached: AttachedTask) -> None:
         self._tasks[task_id] = attached
         text = json.dumps(
             {

@@ -12,48 +12,48 @@ from dataclasses import dataclass, field
 
 from node_agent.network.conntrack import Connection, Conntrack
 from node_agent.network.netlink import family_of
-from node_agent.network.plan.overlay import NOTHING, NetworkPlan
+from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan
 from node_agent.network.plan.published_ports import PortPlan
-from node_agent.network.resets import Prompter
+from node_agent.network.resets import ResetSender
 
 _UDP = (socket.IPPROTO_UDP,)
-_CONNECTED = (socket.IPPROTO_TCP, 132)
+_CONNECTION_ORIENTED = (socket.IPPROTO_TCP, 132)
 """The IP protocol numbers of the connection-oriented protocols, TCP and SCTP."""
-_ONE_BY_ONE = 4
+_MAX_SINGLE_QUERIES = 4
 """For up to this many IPv4 addresses, the kernel is queried once per address, and scans its conntrack table
 each time. For more addresses, all connections are fetched, at a cost that grows with their number.
 """
 
 
-class Memory:
+class TrackedConnections:
     """One namespace's connection tracking table, and the raw sockets for resetting its clients."""
 
     def __init__(self) -> None:
         self.table = Conntrack()
-        self.prompter = Prompter()
+        self.reset_sender = ResetSender()
 
     def close(self) -> None:
         self.table.close()
-        self.prompter.close()
+        self.reset_sender.close()
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class Plans:
     """The plans of this node's networks and published ports, which determine where connections are routed."""
 
     networks: Mapping[str, NetworkPlan] = field(default_factory=dict[str, NetworkPlan])
     ports: PortPlan = field(default_factory=PortPlan)
 
 
-def changed_networks(old: Known, new: Known) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:
+def changed_networks(old: Plans, new: Plans) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:
     """Yield the old and new plan of each changed network, in order of id. NOTHING stands for a missing plan."""
     for network_id in sorted({*old.networks, *new.networks}):
-        before, after = old.networks.get(network_id, NOTHING), new.networks.get(network_id, NOTHING)
+        before, after = old.networks.get(network_id, EMPTY_PLAN), new.networks.get(network_id, EMPTY_PLAN)
         if before is not after:
             yield before, after
 
 
-class Leftovers:
+class StaleConnections:
     """Collects the conntrack entries that have become stale since the last cleanup, and deletes them."""
 
     def __init__(self) -> None:
@@ -67,7 +67,7 @@ class Leftovers:
     def __bool__(self) -> bool:
         return bool(self._targets or self._ports or self._gone)
 
-    def note(self, old: Known, new: Known) -> None:
+    def note(self, old: Plans, new: Plans) -> None:
         """Record which connections a change of the plans makes stale.
 
         For UDP, these are the connections to every removed backend, because their clients cannot notice the
@@ -83,7 +83,7 @@ class Leftovers:
             self._gone |= was.reachable
             self._gone -= now.reachable
 
-    def forget(self, fabric: Memory, host: Memory) -> None:
+    def flush(self, fabric: TrackedConnections, host: TrackedConnections) -> None:
         """Delete all recorded stale connections. This scans the kernel's whole table (9 ms for 262,144 buckets), so
         callers batch several changes."""
         targets, self._targets = self._targets, {}
@@ -95,9 +95,9 @@ class Leftovers:
         if ports:
             found = host.table.connections(_UDP)
             host.table.delete([c for c in found if c.destination_port in ports])
-        self._forget_gone(gone, fabric, host)
+        self._flush_gone(gone, fabric, host)
 
-    def _forget_gone(self, gone: Iterable[str], fabric: Memory, host: Memory) -> None:
+    def _flush_gone(self, gone: Iterable[str], fabric: TrackedConnections, host: TrackedConnections) -> None:
         for family in (socket.AF_INET, socket.AF_INET6):
             addresses = {address for address in gone if family_of(address) == family}
             found = _answered_by(fabric.table, family, addresses) if addresses else []
@@ -108,22 +108,22 @@ class Leftovers:
 
 
 def _answered_by(table: Conntrack, family: int, addresses: Collection[str]) -> list[Connection]:
-    if family == socket.AF_INET and len(addresses) <= _ONE_BY_ONE:
-        return [c for address in addresses for c in table.connections(_CONNECTED, family, address)]
-    return [c for c in table.connections(_CONNECTED, family) if c.answers_from in addresses]
+    if family == socket.AF_INET and len(addresses) <= _MAX_SINGLE_QUERIES:
+        return [c for address in addresses for c in table.connections(_CONNECTION_ORIENTED, family, address)]
+    return [c for c in table.connections(_CONNECTION_ORIENTED, family) if c.answers_from in addresses]
 
 
-def _reset(connection: Connection, fabric: Memory, host: Memory) -> None:
+def _reset(connection: Connection, fabric: TrackedConnections, host: TrackedConnections) -> None:
     """Reset a TCP connection whose server is gone.
 
     An external client gets the reset from the host's namespace, from the address that it connected to.
     """
     outer = host.table.behind(connection)
     item, memory = (outer, host) if outer is not None else (connection, fabric)
-    memory.prompter.prompt((item.source, item.source_port), (item.destination, item.destination_port))
+    memory.reset_sender.send((item.source, item.source_port), (item.destination, item.destination_port))
 
 
-def _changed_targets(old: Known, new: Known) -> dict[tuple[str, int], frozenset[str]]:
+def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[str]]:
     found: dict[tuple[str, int], frozenset[str]] = {}
     for before, after in changed_networks(old, new):
         was, now = before.targets, after.targets

@@ -53,7 +53,7 @@ class ContainerFiles:
             for file_name in _NAMES
         ]
 
-    def drop(self, task_id: str) -> None:
+    def remove(self, task_id: str) -> None:
         for name in _NAMES:
             (self._paths.task_run(task_id) / name).unlink(missing_ok=True)
 

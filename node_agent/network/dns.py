@@ -54,11 +54,11 @@ _MAX_TCP = 64
 _TCP_IDLE = 10.0
 _BURST = 32
 """Datagrams read per wake-up of one socket, so that one task cannot starve the others."""
-_MOST_KNOWN, _MOST_TURNS = 256, 16
+_MAX_CACHED, _MAX_ROTATIONS = 256, 16
 """The maximum number of cached answers per task, and the maximum number of addresses in a cached answer."""
 _HEADER = struct.Struct("!HHHHHH")
 
-_Ask = Callable[[str], Awaitable[bytes]]
+_SendQuery = Callable[[str], Awaitable[bytes]]
 """A function that sends one DNS query to a server and returns the response."""
 
 
@@ -229,17 +229,17 @@ class Client:
     udp: socket.socket | None = None
     tcp: socket.socket | None = None
     connections: int = 0
-    turn: int = 0
-    known: dict[bytes, Known] = field(default_factory=dict[bytes, "Known"])
+    rotation: int = 0
+    cache: dict[bytes, CachedAnswer] = field(default_factory=dict[bytes, "CachedAnswer"])
     """Cached answers, keyed by the query without its id."""
 
-    def remember(self, question: bytes, known: Known) -> None:
-        if len(self.known) >= _MOST_KNOWN:
-            self.known.clear()
-        self.known[question] = known
+    def add_to_cache(self, question: bytes, known: CachedAnswer) -> None:
+        if len(self.cache) >= _MAX_CACHED:
+            self.cache.clear()
+        self.cache[question] = known
 
 
-class Known(NamedTuple):
+class CachedAnswer(NamedTuple):
     """A cached answer."""
 
     zones: Sequence[Zone]
@@ -335,21 +335,21 @@ class DnsServer:
 
     def _answer(self, client: Client, data: bytes, *, tcp: bool) -> bytes | None:
         """Return the local answer, b"" to send nothing, or None if the query must be forwarded."""
-        client.turn += 1
+        client.rotation += 1
         zones = [self._zones[network] for network in client.search if network in self._zones]
-        known = client.known.get(data[2:])
+        known = client.cache.get(data[2:])
         if known is not None and len(known.zones) == len(zones) and all(map(is_, known.zones, zones)):
-            return data[:2] + known.answers[client.turn % len(known.answers)]
+            return data[:2] + known.answers[client.rotation % len(known.answers)]
         try:
             query = parse(data)
         except Malformed as exc:
             return exc.reply
         asked = [linked(zones, client.links, client.stack), *zones] if client.links else zones
-        reply = answer(query, asked, client.turn, 65535 if tcp else query.limit, client.stack)
-        if reply is not None and not tcp and _worth_keeping(reply):
+        reply = answer(query, asked, client.rotation, 65535 if tcp else query.limit, client.stack)
+        if reply is not None and not tcp and _is_usable_answer(reply):
             count = max(1, _records(reply))
             turns = (answer(query, asked, turn, 65535, client.stack) or reply for turn in range(count))
-            client.remember(data[2:], Known(zones, tuple(turned[2:] for turned in turns)))
+            client.add_to_cache(data[2:], CachedAnswer(zones, tuple(turned[2:] for turned in turns)))
         if reply is None and not client.upstream:
             return response(query, SERVFAIL)
         return reply
@@ -363,7 +363,7 @@ class DnsServer:
             return response(parse(data), SERVFAIL)
         own = client.upstream != (HOST,)
         servers = client.upstream if own else self._host_upstream()
-        ask = _ask_tcp if tcp else _ask_udp
+        ask = _query_tcp if tcp else _query_udp
         netns = client.netns if own else None
         self._forwarding += 1
         try:
@@ -412,7 +412,7 @@ class DnsServer:
                 connection.close()
 
 
-async def _first_answer(servers: Iterable[str], ask: _Ask) -> bytes:
+async def _first_answer(servers: Iterable[str], ask: _SendQuery) -> bytes:
     """Return the first usable answer, or b"" if no server responds. The next server is queried when the previous ones
     have failed or are slow, and late answers are still accepted."""
     waiting, questions = list(servers), Background()
@@ -438,7 +438,7 @@ async def _first_answer(servers: Iterable[str], ask: _Ask) -> bytes:
     return failure
 
 
-async def _try_server(server: str, ask: _Ask) -> bytes:
+async def _try_server(server: str, ask: _SendQuery) -> bytes:
     """Query a server, and return b"" if that fails."""
     try:
         answer = await ask(server)
@@ -451,9 +451,9 @@ def _records(reply: bytes) -> int:
     return int.from_bytes(reply[6:8], "big")
 
 
-def _worth_keeping(reply: bytes) -> bool:
+def _is_usable_answer(reply: bytes) -> bool:
     """Return whether to cache the reply: not if it is truncated or has very many addresses."""
-    return _records(reply) <= _MOST_TURNS and not reply[2] & 0x02
+    return _records(reply) <= _MAX_ROTATIONS and not reply[2] & 0x02
 
 
 HOST = "host"
@@ -503,7 +503,7 @@ async def _connect(server: str, kind: int, netns: Path | None) -> socket.socket:
     if netns is None or _on_loopback(host):
         item = make()
     else:
-        item = await asyncio.to_thread(namespaces.inside, netns, make)
+        item = await asyncio.to_thread(namespaces.run_in, netns, make)
     try:
         await asyncio.get_running_loop().sock_connect(item, (host, port))
     except BaseException:
@@ -512,7 +512,7 @@ async def _connect(server: str, kind: int, netns: Path | None) -> socket.socket:
     return item
 
 
-async def _ask_udp(server: str, data: bytes, netns: Path | None) -> bytes:
+async def _query_udp(server: str, data: bytes, netns: Path | None) -> bytes:
     """Send one query with a new source port and a random id, to protect against forged answers."""
     loop = asyncio.get_running_loop()
     ident = secrets.token_bytes(2)
@@ -524,7 +524,7 @@ async def _ask_udp(server: str, data: bytes, netns: Path | None) -> bytes:
                 return data[:2] + reply[2:]
 
 
-async def _ask_tcp(server: str, data: bytes, netns: Path | None) -> bytes:
+async def _query_tcp(server: str, data: bytes, netns: Path | None) -> bytes:
     item = await _connect(server, socket.SOCK_STREAM, netns)
     reader, writer = await asyncio.open_connection(sock=item)
     try:

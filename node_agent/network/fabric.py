@@ -18,13 +18,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import dns, link_messages, namespaces, netlink, nft, resolver_rules, route_messages
-from node_agent.network.conntrack_cleanup import Known, Leftovers, Memory
+from node_agent.network.conntrack_cleanup import Plans, StaleConnections, TrackedConnections
 from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
     FAMILY_TABLE6,
     alias_changes,
     any_lost,
-    bare,
+    links_only,
     network_changes,
     peer_rule,
     rule_changes,
@@ -38,11 +38,11 @@ from node_agent.network.host import load_bridge_filter, raise_neighbour_limits
 from node_agent.network.host_side import TRANSIT_INDEX, HostSide
 from node_agent.network.plan.addresses import Node, veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
-from node_agent.network.plan.overlay import NOTHING, NetworkPlan, local_plan, sorted_peers, tunnel_mtu
+from node_agent.network.plan.overlay import EMPTY_PLAN, NetworkPlan, local_plan, sorted_peers, tunnel_mtu
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.rules import merge
-from node_agent.network.probe import Here
+from node_agent.network.probe import LocalEndpoint
 from node_agent.network.tunnel import Tunnel
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
 from pyswarm.validation.lan_networks import MODES
@@ -76,19 +76,19 @@ _NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
 """The sysctls that disable IPv6. They apply only to links created later, so the loopback keeps ::1."""
 
 
-class _Inside:
+class _NamespaceHandles:
     """The sockets and descriptors that stay open in the overlay namespace. Must be created by a thread in it."""
 
     def __init__(self) -> None:
         self.route = netlink.Socket()
         self.nft = nft.Nft()
-        self.memory = Memory()
+        self.tracked = TrackedConnections()
         self.descriptor = os.open(namespaces.CURRENT, os.O_RDONLY | os.O_CLOEXEC)
 
     def close(self) -> None:
         self.route.close()
         self.nft.close()
-        self.memory.close()
+        self.tracked.close()
         os.close(self.descriptor)
 
 
@@ -113,19 +113,19 @@ class Fabric:
         self._prefix = prefix
         self.node = Node(id=node_id, addr=addr, underlay_mtu=1500, host_address="", fabric_address="")
         self.tunnel = Tunnel(directory, addr=addr, port=port + 1)
-        self._local = NOTHING
+        self._local = EMPTY_PLAN
         self._lock = threading.Lock()
-        self._leftovers = Leftovers()
+        self._stale = StaleConnections()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
         """The kernel's listing of the nftables tables of the overlay namespace and the host, if it is known
         to match the last write.
         """
-        self._state: Known | None = None
+        self._state: Plans | None = None
         """The plans that were last applied to the kernel; None until the first `change`."""
-        self._exact = False
+        self._in_sync = False
         """Whether the kernel is known to match `_state`. It is false after a takeover or a partly failed change; the
         next change then reads the kernel's state first."""
-        self._in: _Inside | None = None
+        self._handles: _NamespaceHandles | None = None
         self._out: HostSide | None = None
 
     # ------------------------------------------------------------------------------------ opening, closing
@@ -138,17 +138,17 @@ class Fabric:
         self._local = local_plan(self.node)
         load_bridge_filter()
         raise_neighbour_limits()
-        fresh = not namespaces.held(self._path)
-        enter = namespaces.create if fresh else namespaces.inside
-        self._in = enter(self._path, _open_inside)
+        fresh = not namespaces.is_mounted(self._path)
+        enter = namespaces.create if fresh else namespaces.run_in
+        self._handles = enter(self._path, _create_handles)
         self._join()
         self._host.forward()
         if fresh:
-            self._write_tables(Known())
+            self._write_tables(Plans())
             self._make_network(self._local)
 
     def _join(self) -> None:
-        self._host.join(self._path, self._inside.route, self._inside.descriptor)
+        self._host.join(self._path, self._open_handles.route, self._open_handles.descriptor)
 
     def close(self) -> None:
         """Wait for the current operation, then close all sockets. The kernel's state is kept."""
@@ -156,18 +156,18 @@ class Fabric:
             self._close()
 
     def _close(self) -> None:
-        for item in (self._in, self._out):
+        for item in (self._handles, self._out):
             if item is not None:
                 item.close()
         self.tunnel.close()
-        self._in = self._out = None
-        self._state, self._exact = None, False
+        self._handles = self._out = None
+        self._state, self._in_sync = None, False
 
     def remove(self) -> None:
         """Remove the overlay namespace and all links and rules of this agent, and restore the host's
         forwarding setting. This also cleans up after a previous agent, and does not need `open` first.
         """
-        if self._in is None:
+        if self._handles is None:
             self.open()
         with self._lock:
             self._remove_links()
@@ -180,15 +180,15 @@ class Fabric:
                 self._directory.rmdir()
 
     def _remove_links(self) -> None:
-        links = self._inside.route.links()
+        links = self._open_handles.route.links()
         to_delete = sorted(link.index for link in links if link.kind in ("vxlan", "bridge"))
-        self._inside.route.run(link_messages.link_delete(index=index) for index in to_delete)
+        self._open_handles.route.run(link_messages.link_delete(index=index) for index in to_delete)
 
     @property
-    def _inside(self) -> _Inside:
-        if self._in is None:
+    def _open_handles(self) -> _NamespaceHandles:
+        if self._handles is None:
             raise Fatal("the node's network was used before it was started, or after it was stopped")
-        return self._in
+        return self._handles
 
     @property
     def _host(self) -> HostSide:
@@ -196,12 +196,12 @@ class Fabric:
             raise Fatal("the node's network was used before it was started, or after it was stopped")
         return self._out
 
-    def end(self, number: int) -> Here:
+    def probe_endpoint(self, number: int) -> LocalEndpoint:
         """Return this node's VXLAN address, port and MTU for the connectivity test of `pyswarm doctor --all`.
 
         `number` tells the nodes of one test apart (see `network.probe`).
         """
-        return Here(number, self.node.addr, self._port, self.node.underlay_mtu)
+        return LocalEndpoint(number, self.node.addr, self._port, self.node.underlay_mtu)
 
     def refresh_mtu(self) -> bool:
         """Read the MTU of the machine's network interface again, and return whether it changed.
@@ -212,7 +212,7 @@ class Fabric:
             before, self.node = self.node, self._host.refresh_mtu()
             if self.node == before:
                 return False
-            self._local, self._exact = local_plan(self.node), False
+            self._local, self._in_sync = local_plan(self.node), False
             return True
 
     def set_task_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> None:
@@ -221,7 +221,7 @@ class Fabric:
         `mtus` is keyed by the name of the end in the overlay namespace, and `tasks` are the tasks' network
         namespaces.
         """
-        route = self._inside.route
+        route = self._open_handles.route
         outdated = (link for link in route.links() if mtus.get(link.name, link.mtu) != link.mtu)
         wanted = {link.index: mtus[link.name] for link in outdated}
         if not wanted:
@@ -234,7 +234,7 @@ class Fabric:
 
         for path in tasks:
             with contextlib.suppress(OSError, PyswarmError):  # the task is being removed
-                namespaces.inside(path, set_inner_ends)
+                namespaces.run_in(path, set_inner_ends)
         route.run(
             link_messages.link_mtu(i, mtu)._replace(tolerate=(errno.ENODEV,)) for i, mtu in wanted.items()
         )
@@ -245,10 +245,10 @@ class Fabric:
 
     # ------------------------------------------------------------------------------------ networks, ports
 
-    def agrees(self, networks: Mapping[str, NetworkPlan], ports: PortPlan) -> bool:
+    def matches(self, networks: Mapping[str, NetworkPlan], ports: PortPlan) -> bool:
         """Return whether the kernel is known to match these plans already. Do not call this while `change` is
         running."""
-        return self._exact and self._state == Known(networks={"": self._local, **networks}, ports=ports)
+        return self._in_sync and self._state == Plans(networks={"": self._local, **networks}, ports=ports)
 
     def change(
         self, networks: Mapping[str, NetworkPlan], ports: PortPlan, plugs: Mapping[str, int]
@@ -258,9 +258,9 @@ class Fabric:
 
         Returns the networks that could not be created or changed, with the reason. The next change retries them."""
         with self._lock:
-            before, exact = self._state or Known(), self._exact
-            self._exact, self._listing = False, None
-            wanted = Known(networks={"": self._local, **networks}, ports=ports)
+            before, exact = self._state or Plans(), self._in_sync
+            self._in_sync, self._listing = False, None
+            wanted = Plans(networks={"": self._local, **networks}, ports=ports)
             if not self._host.forwards6 and any(plan.leads_out6 for plan in networks.values()):
                 self._host.forward(v6=True)
                 self._join()
@@ -271,8 +271,8 @@ class Fabric:
                 failed = self._reconcile(wanted, plugs)[1]
                 self._write_tables(wanted)
             self._state = wanted
-            self._exact = not failed
-            self._leftovers.note(before, wanted)
+            self._in_sync = not failed
+            self._stale.note(before, wanted)
             return failed
 
     def _connect(self, networks: Mapping[str, NetworkPlan]) -> tuple[bool, dict[str, str]]:
@@ -292,7 +292,7 @@ class Fabric:
             apart = [key for key, plan in encrypted.items() if plan.tunnel_ends.keys() - {self.node.addr}]
             return False, dict.fromkeys(apart, str(exc))
 
-    def _advance(self, old: Known, new: Known) -> Mapping[str, str]:
+    def _advance(self, old: Plans, new: Plans) -> Mapping[str, str]:
         failed: dict[str, str] = {}
         if tunnel_ends(old) != tunnel_ends(new):
             failed = self._connect(new.networks)[1]
@@ -302,12 +302,12 @@ class Fabric:
                 if before is None:
                     self._make_network(after)
                 elif before is not after:
-                    self._inside.route.run(network_changes(before, after))
+                    self._open_handles.route.run(network_changes(before, after))
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
         if old.ports is not new.ports:
-            self._inside.route.run(alias_changes(old.ports.aliases, new.ports.aliases))
-        self._inside.nft.run(rule_changes(old, new))
+            self._open_handles.route.run(alias_changes(old.ports.aliases, new.ports.aliases))
+        self._open_handles.nft.run(rule_changes(old, new))
         self._host.change(old.ports, new.ports)
         for network_id in sorted(old.networks):
             if network_id not in new.networks:
@@ -316,16 +316,16 @@ class Fabric:
 
     def _make_network(self, plan: NetworkPlan) -> None:
         """Create a network. On failure, everything created so far is removed."""
-        self._inside.route.run(
+        self._open_handles.route.run(
             [link_messages.bridge(plan.bridge, index=plan.index, mac=plan.mac, mtu=plan.mtu)]
         )
         try:
             if plan.ipv6:
                 key = f"net/ipv6/conf/{plan.bridge}/disable_ipv6"
-                namespaces.inside(self._path, lambda: namespaces.write_sysctls({key: "0"}))
+                namespaces.run_in(self._path, lambda: namespaces.write_sysctls({key: "0"}))
             if plan.vxlan:
                 self._make_vxlan(plan)
-            self._inside.route.run(network_changes(bare(plan), plan))
+            self._open_handles.route.run(network_changes(links_only(plan), plan))
         except PyswarmError:
             self._remove_network(plan)
             raise
@@ -338,7 +338,7 @@ class Fabric:
             port=self._port,
             local=self.node.addr,
             mtu=plan.mtu,
-            netns=self._inside.descriptor,
+            netns=self._open_handles.descriptor,
             mac=plan.mac,
         )
         try:
@@ -348,24 +348,24 @@ class Fabric:
                 f"{exc}; another program or agent on this machine may use this VXLAN id on UDP port "
                 f"{self._port}: give one of them a different data path port"
             ) from exc
-        self._inside.route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
+        self._open_handles.route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
 
     def _remove_network(self, plan: NetworkPlan) -> None:
         messages = [link_messages.link_delete(index=plan.index)]
         if plan.vxlan:
             messages.append(link_messages.link_delete(index=plan.vxlan_index))
         messages += [peer_rule(peer, delete=True) for peer in sorted_peers(plan.peers)]
-        self._inside.route.run(messages)
+        self._open_handles.route.run(messages)
 
-    def _write_tables(self, state: Known) -> None:
+    def _write_tables(self, state: Plans) -> None:
         """Rewrite the nftables tables of the overlay namespace and the host, each in one transaction so that
         connections are not affected."""
         base = nft.fabric_base(self.node)
         rules = whole_ruleset(state) if state.networks else merge([self._local.rules])
         rules6 = merge([*(plan.rules6 for plan in state.networks.values()), state.ports.fabric6])
         for table, fixed, parts in ((FAMILY_TABLE, base, rules), (FAMILY_TABLE6, nft.fabric6_base(), rules6)):
-            self._inside.nft.run(
-                nft.replace(table, fixed, parts) + nft.refusing(table, False, any_lost(state))
+            self._open_handles.nft.run(
+                nft.replace(table, fixed, parts) + nft.reject_chain_commands(table, False, any_lost(state))
             )
         self._host.write(state.ports)
 
@@ -376,10 +376,10 @@ class Fabric:
             self._port = port
             self.tunnel.use_port(port + 1)
             plans = self._state.networks.values() if self._state is not None else ()
-            self._inside.route.run(
+            self._open_handles.route.run(
                 link_messages.link_delete(index=plan.vxlan_index) for plan in plans if plan.vxlan
             )
-            self._exact = False
+            self._in_sync = False
 
     # ------------------------------------------------------------------------------------------- repair
 
@@ -389,7 +389,7 @@ class Fabric:
             if self._state is None:
                 return ()
             found, failed = self._reconcile(self._state, plugs)
-            self._exact = not failed
+            self._in_sync = not failed
             fixed = [*found, *(f"network {key} cannot be created: {why}" for key, why in failed.items())]
             before = self._list_tables()
             if self._listing is None or before != self._listing:
@@ -400,16 +400,16 @@ class Fabric:
             return fixed
 
     def _list_tables(self) -> tuple[Sequence[str], Sequence[str]]:
-        inner = self._inside.nft
+        inner = self._open_handles.nft
         fabric = [*inner.listing(FAMILY_TABLE), *inner.listing(FAMILY_TABLE6)]
         return fabric, self._host.listing()
 
-    def _reconcile(self, wanted: Known, plugs: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
+    def _reconcile(self, wanted: Plans, plugs: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
         """Read the kernel's links, addresses, and neighbour and forwarding entries, and make them match
         `wanted`. Returns what was corrected, and the networks that could not be created, with the reason.
         """
         self._join()
-        route = self._inside.route
+        route = self._open_handles.route
         links = {link.index: link for link in route.links()}
         plans = wanted.networks.values()
         ours = {plan.index for plan in plans} | {plan.vxlan_index for plan in plans if plan.vxlan}
@@ -426,22 +426,22 @@ class Fabric:
                 fixed += self._reconcile_network(plan, links, actual)
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
-        fixed += self._reconcile_plugs(plugs)
+        fixed += self._reattach_veths(plugs)
         aliases = [
             cidr for index, cidr in actual.addresses if index == TRANSIT_INDEX and cidr.endswith("/32")
         ]
         route.run(alias_changes(frozenset(aliases), wanted.ports.aliases))
         return fixed, failed
 
-    def _reconcile_plugs(self, plugs: Mapping[str, int]) -> Sequence[str]:
+    def _reattach_veths(self, plugs: Mapping[str, int]) -> Sequence[str]:
         """Reattach tasks' veth ends to their bridges, which is needed after a bridge was recreated."""
-        links = self._inside.route.links()
+        links = self._open_handles.route.links()
         bridges = {link.index for link in links if link.kind == "bridge"}
         fixed: list[str] = []
         for link in links:
             bridge = plugs.get(link.name, 0)
             if bridge in bridges and link.master != bridge:
-                self._inside.route.run(
+                self._open_handles.route.run(
                     [*link_messages.enslave(link.index, bridge), link_messages.hairpin(link.name)]
                 )
                 fixed.append(f"link {link.name}")
@@ -455,7 +455,7 @@ class Fabric:
         The VXLAN device is recreated if its MAC shows that the node's address has changed, or its name shows
         that encryption was switched.
         """
-        route = self._inside.route
+        route = self._open_handles.route
         vxlan = links.get(plan.vxlan_index) if plan.vxlan else None
         same = vxlan is not None and (vxlan.mac, vxlan.name) == (plan.mac, plan.vxlan)
         if vxlan is not None and not (same and plan.index in links):
@@ -486,19 +486,19 @@ class Fabric:
 
     @property
     def has_stale(self) -> bool:
-        return bool(self._leftovers)
+        return bool(self._stale)
 
     def flush(self) -> None:
         """Delete the conntrack entries that earlier network changes made stale."""
         with self._lock:
-            if self._in is not None and self._out is not None:
-                self._leftovers.forget(self._in.memory, self._out.memory)
+            if self._handles is not None and self._out is not None:
+                self._stale.flush(self._handles.tracked, self._out.tracked)
 
     # -------------------------------------------------------------------------------------------- tasks
 
     def attach(self, task_id: str, path: Path, plan: TaskPlan) -> dns.Sockets:
         """Create and configure the task's namespace. A failure leaves nothing behind."""
-        if namespaces.held(path):
+        if namespaces.is_mounted(path):
             sockets = self._resume(path, plan)
             if sockets is not None:
                 return sockets
@@ -511,12 +511,12 @@ class Fabric:
         with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
             rules.transaction(_RESOLVER_RULES)
         with contextlib.closing(netlink.Socket()) as inner:
-            self._plug(task_id, plan)
+            self._create_veths(task_id, plan)
             # Assign the addresses last, because their presence marks the namespace as complete.
             inner.run(task_messages(replace(plan, interfaces=_with_actual_indexes(plan.interfaces))))
         return dns.open_sockets()
 
-    def _plug(self, task_id: str, plan: TaskPlan) -> None:
+    def _create_veths(self, task_id: str, plan: TaskPlan) -> None:
         """Create one veth per interface, from the overlay namespace into the calling thread's namespace."""
         if not plan.interfaces:
             return
@@ -528,13 +528,13 @@ class Fabric:
                 for message in task_veth(task_id, position, interface, descriptor)
             ]
             try:
-                self._inside.route.run(pairs)
+                self._open_handles.route.run(pairs)
             except netlink.NetlinkError as exc:
                 if exc.code != errno.EEXIST:
                     raise
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
-                self._inside.route.run(link_messages.link_delete(name=name) for name in names)
-                self._inside.route.run(pairs)
+                self._open_handles.route.run(link_messages.link_delete(name=name) for name in names)
+                self._open_handles.route.run(pairs)
             # Create macvlan and ipvlan links after the veths, whose indexes are fixed and must still be free.
             self._host.join_lans(plan.interfaces, descriptor)
 
@@ -552,7 +552,7 @@ class Fabric:
         old = [
             veth_name(task_id, position) for position in (*gone, *new)
         ]  # a failed attempt may have left new ones
-        self._inside.route.run([link_messages.link_delete(name=name) for name in old])
+        self._open_handles.route.run([link_messages.link_delete(name=name) for name in old])
 
         def connect() -> None:
             if any(":" in cidr for link in new.values() for cidr in link.addresses):
@@ -564,7 +564,7 @@ class Fabric:
             with namespaces.opened(namespaces.CURRENT) as descriptor:
                 for position, link in sorted(new.items()):
                     if link.lan is None:
-                        self._inside.route.run(task_veth(task_id, position, link, descriptor))
+                        self._open_handles.route.run(task_veth(task_id, position, link, descriptor))
                 self._host.join_lans(new.values(), descriptor)
             with contextlib.closing(netlink.Socket()) as inner:
                 inner.run(task_messages(TaskPlan(interfaces=_with_actual_indexes(new.values()))))
@@ -578,7 +578,7 @@ class Fabric:
                     ]
                 )
 
-        namespaces.inside(path, connect)
+        namespaces.run_in(path, connect)
 
     def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
         """Return resolver sockets for a namespace that an earlier attach completed, or None if it is incomplete."""
@@ -590,11 +590,11 @@ class Fabric:
                 return None
             return dns.open_sockets()
 
-        return namespaces.inside(path, reopen_if_complete)
+        return namespaces.run_in(path, reopen_if_complete)
 
     def adopt(self, path: Path) -> dns.Sockets:
         """Open the resolver sockets of a running task that a previous agent attached."""
-        return namespaces.inside(path, dns.open_sockets)
+        return namespaces.run_in(path, dns.open_sockets)
 
 
 def _with_actual_indexes(interfaces: Iterable[Interface]) -> tuple[Interface, ...]:
@@ -602,9 +602,9 @@ def _with_actual_indexes(interfaces: Iterable[Interface]) -> tuple[Interface, ..
     return tuple(replace(each, index=socket.if_nametoindex(each.name)) for each in interfaces)
 
 
-def _open_inside() -> _Inside:
+def _create_handles() -> _NamespaceHandles:
     namespaces.write_sysctls(_FABRIC_SYSCTLS | _NO_IPV6)
     liberal = Path("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal")
     if liberal.exists():
         liberal.write_text("1")
-    return _Inside()
+    return _NamespaceHandles()

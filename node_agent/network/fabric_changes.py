@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from node_agent.network import link_messages, netlink, nft, route_messages
-from node_agent.network.conntrack_cleanup import Known, changed_networks
+from node_agent.network.conntrack_cleanup import Plans, changed_networks
 from node_agent.network.host_side import RULE_PRIORITY, TRANSIT_INDEX
 from node_agent.network.plan.addresses import veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
@@ -19,16 +19,16 @@ FAMILY_TABLE = f"ip {nft.FABRIC_TABLE}"
 FAMILY_TABLE6 = f"ip6 {nft.FABRIC_TABLE}"
 
 
-def tunnel_ends(state: Known) -> Mapping[str, Mapping[str, str]]:
+def tunnel_ends(state: Plans) -> Mapping[str, Mapping[str, str]]:
     return {key: plan.tunnel_ends for key, plan in state.networks.items() if plan.encrypted}
 
 
-def whole_ruleset(state: Known) -> Ruleset:
+def whole_ruleset(state: Plans) -> Ruleset:
     networks = [state.networks[network_id].rules for network_id in sorted(state.networks)]
     return merge([*networks, state.ports.fabric])
 
 
-def bare(plan: NetworkPlan) -> NetworkPlan:
+def links_only(plan: NetworkPlan) -> NetworkPlan:
     """Return a network's plan with only its bridge and VXLAN device, without addresses or neighbour and
     forwarding entries.
     """
@@ -43,7 +43,7 @@ def bare(plan: NetworkPlan) -> NetworkPlan:
     )
 
 
-def rule_changes(old: Known, new: Known) -> str:
+def rule_changes(old: Plans, new: Plans) -> str:
     """Return the nftables commands that turn the rules of `old` into those of `new`.
 
     Networks are compared one by one, because they share no chains or elements.
@@ -56,10 +56,12 @@ def rule_changes(old: Known, new: Known) -> str:
         parts.append(nft.change(FAMILY_TABLE, old.ports.fabric, new.ports.fabric))
         parts.append(nft.change(FAMILY_TABLE6, old.ports.fabric6, new.ports.fabric6))
     was, now = any_lost(old), any_lost(new)
-    return "".join((*parts, *(nft.refusing(table, was, now) for table in (FAMILY_TABLE, FAMILY_TABLE6))))
+    return "".join(
+        (*parts, *(nft.reject_chain_commands(table, was, now) for table in (FAMILY_TABLE, FAMILY_TABLE6)))
+    )
 
 
-def any_lost(state: Known) -> bool:
+def any_lost(state: Plans) -> bool:
     """Return whether any network has a task on a node that is down."""
     return any(
         rules.elements.get("lost") for plan in state.networks.values() for rules in (plan.rules, plan.rules6)

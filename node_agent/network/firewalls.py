@@ -26,7 +26,7 @@ _ZONE = "trusted"
 """The built-in firewalld zone whose interfaces may send anywhere."""
 
 
-def let_through(rules: nft.Nft, link: str) -> None:
+def allow_link(rules: nft.Nft, link: str) -> None:
     """Make other firewalls accept all traffic from and to the link. Idempotent."""
     for table, chain, sign in _CHAINS:
         listing = rules.listing_of_chain(table, chain)
@@ -47,7 +47,7 @@ def let_through(rules: nft.Nft, link: str) -> None:
 
 
 def leave(rules: nft.Nft, link: str) -> None:
-    """Remove the rules that `let_through` added to other firewalls for the link."""
+    """Remove the rules that `allow_link` added to other firewalls for the link."""
     for table, chain, _ in _CHAINS:
         for handle in rules.handles(table, chain, f'"{link}" accept'):
             rules.run(f"delete rule {table} {chain} handle {handle}")

@@ -111,7 +111,7 @@ class Forwarding:
             _write(path, "2")
 
     @property
-    def closed(self) -> Sequence[str]:
+    def blocked_pairs(self) -> Sequence[str]:
         """The pairs of host interfaces, in nftables syntax, between which forwarding stays blocked: all that
         existed when pyswarm enabled forwarding. Interfaces added later (by other container engines, virtual
         machines or VPNs) need forwarding, so they are not blocked.
@@ -120,12 +120,12 @@ class Forwarding:
             return self._closed.read_text().splitlines()
         return ()
 
-    def needed_by_newer(self, links: Iterable[Link]) -> bool:
+    def needed_by_new_interface(self, links: Iterable[Link]) -> bool:
         """Return whether a bridge or VPN interface was added to the machine after pyswarm enabled forwarding.
 
         Its owner, such as Docker, found forwarding enabled and relies on it.
         """
-        earlier = {name for pair in self.closed for name in pair.split('"')[1::2]}
+        earlier = {name for pair in self.blocked_pairs for name in pair.split('"')[1::2]}
         return bool(earlier) and any(
             link.kind in _ROUTED_KINDS and link.name not in earlier for link in links
         )

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import firewalls, link_messages, namespaces, netlink, nft, route_messages
-from node_agent.network.conntrack_cleanup import Memory
+from node_agent.network.conntrack_cleanup import TrackedConnections
 from node_agent.network.host import Forwarding
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node, transit_addresses
 from node_agent.network.plan.interfaces import Interface
@@ -43,12 +43,12 @@ class HostSide:
         self._node = Node(id="", addr="", underlay_mtu=0, host_address="", fabric_address="")
         self._nft = nft.Nft()
         self.route = netlink.Socket()
-        self.memory = Memory()
+        self.tracked = TrackedConnections()
 
     def close(self) -> None:
         self.route.close()
         self._nft.close()
-        self.memory.close()
+        self.tracked.close()
 
     def remove(self) -> None:
         """Remove the host's link to the overlay namespace and its nftables rules.
@@ -60,7 +60,7 @@ class HostSide:
         firewalls.leave(self._nft, self._link)
         for family, forwarding in (("ip", self._forwarding), ("ip6", self._forwarding6)):
             other_agents = f"table {family} pyswarm_" in self._nft.run(f"list tables {family}")
-            forwarding.restore(others=other_agents or forwarding.needed_by_newer(self.route.links()))
+            forwarding.restore(others=other_agents or forwarding.needed_by_new_interface(self.route.links()))
 
     # ------------------------------------------------------------------------------------ the machine
 
@@ -134,7 +134,7 @@ class HostSide:
             inner.run([link_messages.link_mtu(TRANSIT_INDEX, self._node.underlay_mtu)])
         self.route.run([link_messages.link_up(index), route_messages.address(index, f"{host}/24")])
         namespaces.write_sysctls({f"net/ipv4/conf/{self._link}/route_localnet": "1"})
-        firewalls.let_through(self._nft, self._link)
+        firewalls.allow_link(self._nft, self._link)
         inner.run(
             [
                 link_messages.link_up(1),
@@ -152,7 +152,7 @@ class HostSide:
         """Configure IPv6 on the link between the host and the overlay namespace. `index` is that of the host's end."""
         key = "net/ipv6/conf/{}/disable_ipv6"
         namespaces.write_sysctls({key.format(self._link): "0"})
-        namespaces.inside(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))
+        namespaces.run_in(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))
         host, there = self._node.host_address6, self._node.fabric_address6
         self.route.run([route_messages.address(index, f"{host}/{TRANSIT6_PREFIX}")])
         inner.run(
@@ -201,14 +201,14 @@ class HostSide:
 
     def write(self, ports: PortPlan) -> None:
         """Rewrite the host's nftables tables, each in one transaction."""
-        closed = self._forwarding.closed
+        closed = self._forwarding.blocked_pairs
         base = nft.host_base(self._table, self._link, self._node.host_address, closed)
         self._nft.run(nft.replace(f"ip {self._table}", base, ports.host))
         self.write6(ports)
 
     def write6(self, ports: PortPlan) -> None:
         if self.forwards6:
-            closed = self._forwarding6.closed
+            closed = self._forwarding6.blocked_pairs
             base = nft.host6_base(self._table, self._link, self._node.host_address6, closed)
             self._nft.run(nft.replace(f"ip6 {self._table}", base, ports.host6))
 

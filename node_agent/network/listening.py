@@ -11,7 +11,7 @@ from node_agent.network.plan.published_ports import Server
 from node_agent.task.readiness import open_ports
 
 
-class Listening:
+class ListeningPorts:
     """Reads the listening sockets in the tasks' namespaces. Blocking."""
 
     def __init__(self, paths: Paths) -> None:
@@ -32,7 +32,7 @@ class Listening:
 
     def _ipv6_ports(self, task_id: str, protocol: str) -> frozenset[int]:
         netns = self._paths.netns(task_id)
-        if protocol not in ("tcp", "udp") or not namespaces.held(netns):
+        if protocol not in ("tcp", "udp") or not namespaces.is_mounted(netns):
             return frozenset()
         path = Path(f"/proc/thread-self/net/{protocol}6")
-        return open_ports(namespaces.inside(netns, path.read_text))
+        return open_ports(namespaces.run_in(netns, path.read_text))

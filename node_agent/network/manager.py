@@ -18,7 +18,7 @@ from node_agent.interfaces import BindMount, Paths
 from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
-from node_agent.network.listening import Listening
+from node_agent.network.listening import ListeningPorts
 from node_agent.network.plan import (
     addresses,
     interfaces,
@@ -26,10 +26,10 @@ from node_agent.network.plan import (
     published_ports,
     service_names,
 )
-from node_agent.network.plan.managers import ManagerPorts, keep_from
+from node_agent.network.plan.managers import ManagerPorts, block_manager_ports
 from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
 from node_agent.network.port_claims import PortClaims, port_in_use_message
-from node_agent.network.probe import Answers, Peer, probe
+from node_agent.network.probe import Peer, ProbeResult, probe
 from node_agent.network.proxy_ports import ProxyPorts
 from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background, unbroken
@@ -105,13 +105,13 @@ class NetworkManager:
         self._managers = ManagerPorts()
         self._proxy_ports = ProxyPorts(self._directory / "proxy-ports.json")
         self._relay = Relay()
-        self._listening = Listening(paths)
+        self._listening = ListeningPorts(paths)
         self._changing = asyncio.Lock()
         self._ready: frozenset[str] = frozenset()
         """The networks that exist in the kernel."""
         self._kernel_failures: Mapping[str, str] = {}
         self._plan_failures: dict[str, str] = {}
-        self._unreached: dict[str, Sequence[str]] = {}
+        self._unreachable: dict[str, Sequence[str]] = {}
         """The nodes that encrypted networks cannot reach, kept so that the warning is logged once."""
         self.wireguard_key = ""
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
@@ -216,7 +216,7 @@ class NetworkManager:
         namespaces of tasks that are not in `tasks`."""
         async with self._changing:
             self._tasks = tasks
-            self._take_tables(networks, tuple(ingress))
+            self._apply_tables(networks, tuple(ingress))
             taking_over = not self._adopted
             if taking_over:
                 await self._adopt(tasks)
@@ -224,7 +224,7 @@ class NetworkManager:
             if taking_over:  # the link's MTU may have changed while no agent ran
                 await self._set_task_mtus()
 
-    def _take_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
+    def _apply_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
         """Replan the networks whose tables changed. A network without a table is kept while a local task is attached to
         it."""
         ingress_changed = ingress != self._ingress
@@ -236,9 +236,9 @@ class NetworkManager:
             same = known is table or known == table
             if same and not (ingress_changed and table.network.spec.ingress):
                 continue
-            self._take_table(network_id, table)
+            self._apply_table(network_id, table)
 
-    def _take_table(self, network_id: str, table: NetworkTable) -> None:
+    def _apply_table(self, network_id: str, table: NetworkTable) -> None:
         """Compute the plan for one network from its table.
 
         A failure affects only that network's tasks, and `attach` reports it to them.
@@ -250,18 +250,18 @@ class NetworkManager:
             self._zones[network_id] = service_names.zone(table)
             self._tables[network_id] = table
             self._plan_failures.pop(network_id, None)
-            self._warn_unreached(table)
+            self._warn_unreachable(table)
         except (PyswarmError, ValueError) as exc:
             if self._plan_failures.get(network_id) != str(exc):
                 _log.error("network %s cannot be created on this node: %s", network_id, exc)
             self._plan_failures[network_id] = str(exc)
 
-    def _warn_unreached(self, table: NetworkTable) -> None:
-        name, nodes = table.network.spec.name, overlay.unreached(table, self._fabric.node)
-        known = self._unreached.pop(name, ())
+    def _warn_unreachable(self, table: NetworkTable) -> None:
+        name, nodes = table.network.spec.name, overlay.unreachable_peers(table, self._fabric.node)
+        known = self._unreachable.pop(name, ())
         if not nodes:
             return
-        self._unreached[name] = nodes
+        self._unreachable[name] = nodes
         if nodes != known:
             _log.warning(
                 "network %s is encrypted, and these nodes have no WireGuard: %s. No traffic is sent to "
@@ -324,13 +324,13 @@ class NetworkManager:
             port for entry in ingress for port in (entry.port, *entry.more_ports) if port.published_port
         ]
         self._claims.hold([*wanted, *(each.port for each in published)])
-        if self._claims.some_taken:
+        if self._claims.any_taken:
             ingress = [entry for entry in single_ports(ingress) if not self._claims.taken(entry.port)]
         ports = published_ports.plan_ports(
             ingress, published, inputs.node, inputs.answers, inputs.outgoing, inputs.open6
         )
         ports = with_proxy_ports(ports, inputs.proxied, inputs.node, inputs.answers, inputs.reachable)
-        return keep_from(ports, inputs.managers)
+        return block_manager_ports(ports, inputs.managers)
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
         """Let this node's HTTP proxy reach exactly these task endpoints on the ingress network.
@@ -356,9 +356,9 @@ class NetworkManager:
         """Apply the current plans to the kernel. The caller holds `_changing`."""
         ports = await self._plan_ports()
         plans = {network_id: p for network_id, p in self._plans.items() if network_id and p.lan is None}
-        if self._fabric.agrees(plans, ports):
+        if self._fabric.matches(plans, ports):
             return  # most updates change only tasks and names, so avoid the cost of a thread
-        failed = await asyncio.to_thread(self._fabric.change, plans, ports, self._plugs())
+        failed = await asyncio.to_thread(self._fabric.change, plans, ports, self._task_veths())
         for network_id, reason in failed.items():
             if self._kernel_failures.get(network_id) != reason:
                 _log.error("network %s cannot be created on this node: %s", network_id, reason)
@@ -389,7 +389,7 @@ class NetworkManager:
         await asyncio.to_thread(self._fabric.use_port, port)
         self._broken.set()
 
-    def _plugs(self) -> Mapping[str, int]:
+    def _task_veths(self) -> Mapping[str, int]:
         """Return the tasks' veth ends in the overlay namespace, each with the index of its bridge."""
         return {
             addresses.veth_name(client.task_id, position): self._plans[network_id].index
@@ -418,7 +418,7 @@ class NetworkManager:
             if self._dns.client(task_id) is not None or task_id in self._attaching:
                 continue
             task = tasks.get(task_id)
-            if task is None or not namespaces.held(self._paths.netns(task_id)):
+            if task is None or not namespaces.is_mounted(self._paths.netns(task_id)):
                 self._attached.forget(task_id)
                 await asyncio.to_thread(namespaces.drop, self._paths.netns(task_id))
                 continue
@@ -434,9 +434,9 @@ class NetworkManager:
                 self._attached.forget(task_id)
         self._adopted = complete
 
-    async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
+    async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, ProbeResult]:
         """Test whether VXLAN packets reach other nodes that probe at the same time. See `network.probe`."""
-        here = self._fabric.end(number)
+        here = self._fabric.probe_endpoint(number)
         return await asyncio.to_thread(probe, self._directory / "probe", here, peers, seconds)
 
     async def repair(self) -> Sequence[str]:
@@ -446,7 +446,7 @@ class NetworkManager:
             if self._assigned and not self._adopted:
                 await self._adopt(self._tasks)
             self._broken.clear()
-            fixed = await asyncio.to_thread(self._fabric.repair, self._plugs())
+            fixed = await asyncio.to_thread(self._fabric.repair, self._task_veths())
             self._watch_tunnel()
             return fixed
 
@@ -487,20 +487,20 @@ class NetworkManager:
         _log.info("the MTU of this node's network interface is now %d", self._fabric.node.underlay_mtu)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         for network_id, table in list(self._tables.items()):
-            self._take_table(network_id, table)
+            self._apply_table(network_id, table)
         if self._adopted:  # otherwise the plans are applied together with the first network tables
             await self._change()
             await self._set_task_mtus()
 
     async def _set_task_mtus(self) -> None:
         by_bridge = {plan.index: plan.mtu for plan in self._plans.values() if plan.lan is None}
-        mtus = {name: by_bridge[bridge] for name, bridge in self._plugs().items()}
+        mtus = {name: by_bridge[bridge] for name, bridge in self._task_veths().items()}
         tasks = [self._paths.netns(client.task_id) for client in self._dns.clients()]
         await asyncio.to_thread(self._fabric.set_task_mtus, mtus, tasks)
 
     async def _claim_freed(self) -> None:
         """Open the published ports that other programs have released since the last check."""
-        if self._claims.some_taken:
+        if self._claims.any_taken:
             async with self._changing:
                 await self._change()
 
@@ -515,7 +515,7 @@ class NetworkManager:
             record.local_address = addresses.local_address(
                 r.local_address for r in self._attached.tasks.values()
             )
-            self._attached.remember(task.id, record)
+            self._attached.save(task.id, record)
         await self._networks_ready(task)
         wanted = interfaces.plan_task(task, self._tables, self._plans, record.local_address)
         job = asyncio.get_running_loop().run_in_executor(None, self._attach, task, wanted)
@@ -559,7 +559,7 @@ class NetworkManager:
         self._dns.serve(
             dns.Client(
                 task_id=task.id,
-                networks=self._places(task),
+                networks=self._interface_order(task),
                 search=service_names.by_priority(task),
                 links=_links(task),
                 stack=labels.stack_of(task),
@@ -570,7 +570,7 @@ class NetworkManager:
             )
         )
 
-    def _places(self, task: Task) -> tuple[str, ...]:
+    def _interface_order(self, task: Task) -> tuple[str, ...]:
         record = self._attached.tasks.get(task.id)
         return record.places if record and record.places else tuple(each.network_id for each in task.networks)
 
@@ -580,7 +580,7 @@ class NetworkManager:
         if client is None:
             return
         networks = [each.network_id for each in task.networks]
-        places = interfaces.places(client.networks, networks)
+        places = interfaces.interface_order(client.networks, networks)
         if places == client.networks:
             return
         await self._networks_ready(task)
@@ -597,11 +597,11 @@ class NetworkManager:
         await asyncio.to_thread(self._fabric.reconnect, task.id, netns, gone, new, list(links.values()))
         client.networks, record.places, client.links = places, places, _links(task)
         client.search = service_names.by_priority(task)
-        client.known.clear()
+        client.cache.clear()
         client.upstream = dns.upstream(task.spec.container.dns_nameservers, forwards=wanted.forwards_dns)
         if record.ports and networks:
             record.address = published_ports.published_address(task, self._tables, record.local_address)
-        self._attached.remember(task.id, record)
+        self._attached.save(task.id, record)
         await asyncio.to_thread(self._write_files, task, wanted)
         async with self._changing:
             await self._change()
@@ -621,7 +621,7 @@ class NetworkManager:
 
     def _drop(self, task_id: str) -> None:
         namespaces.drop(self._paths.netns(task_id))
-        self._files.drop(task_id)
+        self._files.remove(task_id)
 
     def _write_files(self, task: Task, wanted: interfaces.TaskPlan) -> Sequence[BindMount]:
         return self._files.write(task, wanted, self._fabric.node.host_address)
@@ -644,7 +644,7 @@ class NetworkManager:
                 record.ports = await unbroken(
                     asyncio.to_thread(self._claims.reserve, task.id, wanted, *others)
                 )
-                self._attached.remember(task.id, record)
+                self._attached.save(task.id, record)
             await self._change()
             return record.ports
 

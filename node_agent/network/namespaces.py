@@ -85,7 +85,7 @@ def opened(path: Path) -> Generator[int]:
         os.close(descriptor)
 
 
-def inside(path: Path, work: Callable[[], T]) -> T:
+def run_in(path: Path, work: Callable[[], T]) -> T:
     """Run `work` inside the network namespace at `path`, and return its result."""
 
     def enter() -> None:
@@ -98,12 +98,12 @@ def inside(path: Path, work: Callable[[], T]) -> T:
 def drop(path: Path) -> None:
     """Unmount the namespace, which is destroyed once its last process and socket are gone. Idempotent."""
     with contextlib.suppress(FileNotFoundError):
-        while held(path):
+        while is_mounted(path):
             _check(_libc.umount2(os.fsencode(path), _MNT_DETACH), f"umount {path}")
         path.unlink()
 
 
-def held(path: Path) -> bool:
+def is_mounted(path: Path) -> bool:
     """Return whether a namespace is mounted on `path`, as opposed to a plain file left over from a crash."""
     try:
         return path.stat().st_dev != path.parent.stat().st_dev

@@ -24,7 +24,7 @@ class NftError(PyswarmError):
 
 
 FABRIC_TABLE = "pyswarm"
-_PROMPTS = f"""  chain prompts {{
+_RESET_CHAIN = f"""  chain prompts {{
     type filter hook output priority -300; policy accept;
     meta mark {MARK:#x} notrack
   }}"""
@@ -60,7 +60,7 @@ table ip {FABRIC_TABLE} {{
   set ingress {{ type ifname; }}
   set outgoing {{ type ipv4_addr; }}
   set managers {{ type ipv4_addr . inet_service; }}
-{_PROMPTS}
+{_RESET_CHAIN}
   chain mark_connections {{
     type filter hook prerouting priority -150; policy accept;
     ct state established ct mark 0 accept
@@ -121,7 +121,7 @@ table ip6 {FABRIC_TABLE} {{
   set same {{ type ifname . ifname; }}
   set egress {{ type ifname; }}
   set managers {{ type ipv6_addr . inet_service; }}
-{_PROMPTS}
+{_RESET_CHAIN}
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
     iifname . ip6 daddr vmap @vips
@@ -154,7 +154,7 @@ table ip6 {FABRIC_TABLE} {{
 """
 
 
-def refusing(family_table: str, was: bool, now: bool) -> str:
+def reject_chain_commands(family_table: str, was: bool, now: bool) -> str:
     """Return the nftables commands that add or remove the chain that rejects connections to tasks on nodes
     that are down. The chain exists only while there are such tasks, because its per-packet lookup costs 2 to
     4% of a connection's throughput.
@@ -184,7 +184,7 @@ table ip {table} {{
   map ports {{ type inet_proto . inet_service : ipv4_addr . inet_service; }}
   set managers {{ type inet_service; }}
   set closed {{ type ifname . ifname; {_elements(closed)} }}
-{_PROMPTS}
+{_RESET_CHAIN}
   chain publish {{
     dnat ip to ip daddr . meta l4proto . th dport map @bound
     dnat ip to meta l4proto . th dport map @ports
@@ -221,7 +221,7 @@ table ip6 {table} {{
   map ports {{ type inet_proto . inet_service : ipv6_addr . inet_service; }}
   set managers {{ type inet_service; }}
   set closed {{ type ifname . ifname; {_elements(closed)} }}
-{_PROMPTS}
+{_RESET_CHAIN}
   chain from_outside {{
     type nat hook prerouting priority -100; policy accept;
     ip6 saddr != fe80::/10 fib daddr type local dnat ip6 to meta l4proto . th dport map @ports

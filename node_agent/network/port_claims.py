@@ -41,7 +41,7 @@ class PortClaims:
         """The ports that could not be reserved, because another program listens on them."""
 
     @property
-    def some_taken(self) -> bool:
+    def any_taken(self) -> bool:
         """Whether another program on this node listens on a published port."""
         return bool(self._taken)
 
@@ -74,7 +74,7 @@ class PortClaims:
                     ) from exc
                 chosen = not port.published_port  # by the kernel, which would choose it again once it is free
                 port = replace(port, published_port=item.getsockname()[1]) if chosen else port
-                self._held[_key(port)] = item if chosen else _kept(item)
+                self._held[_key(port)] = item if chosen else _keep_or_close(item)
                 bound.append(port)
         except BaseException:
             for port in bound:
@@ -95,7 +95,7 @@ class PortClaims:
             if key in self._held or ("", *key[1:]) in self._held or (not key[0] and key[1:] in somewhere):
                 continue
             try:
-                self._held[key] = _kept(_bind(port))
+                self._held[key] = _keep_or_close(_bind(port))
                 somewhere.add(key[1:])
                 self._not_held.discard(key)
             except (OSError, Invalid) as exc:
@@ -122,7 +122,7 @@ class PortClaims:
             item.close()
 
 
-def _kept(item: socket.socket) -> socket.socket | None:
+def _keep_or_close(item: socket.socket) -> socket.socket | None:
     """Return the socket, or close it if descriptors are running short."""
     if not is_scarce(item.fileno()):
         return item
@@ -169,7 +169,7 @@ def _bind(port: PortConfig) -> socket.socket:
 
 def port_in_use_message(port: PortConfig) -> str:
     return (
-        f"port {_text(port)} of this node is in use by {port_owners.who(port)}: stop that program (`ss "
+        f"port {_text(port)} of this node is in use by {port_owners.describe_listener(port)}: stop that program (`ss "
         "-ltnup` shows it), or publish another port"
     )
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pyswarm.specs import PortConfig
 
-_WAITING = {"tcp": "0A", "udp": "07"}
+_LISTENING_STATES = {"tcp": "0A", "udp": "07"}
 """The kernel's states (include/net/tcp_states.h) for a listening TCP socket and an unconnected UDP socket."""
 
 
@@ -25,12 +25,12 @@ def listeners(protocol: str) -> dict[int, list[str]]:
         with suppress(OSError):
             rows = Path(f"/proc/thread-self/net/{protocol}{family}").read_text().splitlines()[1:]
             for fields in map(str.split, rows):
-                if fields[3] == _WAITING.get(protocol):
+                if fields[3] == _LISTENING_STATES.get(protocol):
                     found.setdefault(int(fields[1].rpartition(":")[2], 16), []).append(fields[9])
     return found
 
 
-def who(port: PortConfig) -> str:
+def describe_listener(port: PortConfig) -> str:
     """Describe the listener as `nginx (pid 812)`, or `another program` if it cannot be identified (it runs in another
     namespace)."""
     wanted = {f"socket:[{inode}]" for inode in sockets(port)}

@@ -22,7 +22,7 @@ OVERHEAD = 50
 _HEADERS = 28
 """The size of the IPv4 and UDP headers in bytes."""
 _PORT = 4789
-_ASK, _ANSWER = 0, 1
+_REQUEST, _REPLY = 0, 1
 _HEAD = struct.Struct("!BBHd")
 """The header of a probe packet: request or reply, whether the packet is large, the sender's number, and the
 time of the request on the requester's clock.
@@ -43,7 +43,7 @@ class Peer:
 
 
 @dataclass(frozen=True, slots=True)
-class Here:
+class LocalEndpoint:
     """This node's VXLAN endpoint in a connectivity test."""
 
     number: int
@@ -54,7 +54,7 @@ class Here:
 
 
 @dataclass(slots=True)
-class Answers:
+class ProbeResult:
     """The probe result for one node."""
 
     delay: float = -1.0
@@ -65,7 +65,9 @@ class Answers:
     """The largest MTU that was tried and worked on the path; 0 if none did."""
 
 
-def probe(path: Path, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
+def probe(
+    path: Path, here: LocalEndpoint, peers: Sequence[Peer], seconds: float
+) -> Mapping[int, ProbeResult]:
     """Run the probe and return the results by peer number. `path` holds the temporary namespace. Blocks."""
 
     def opened() -> tuple[netlink.Socket, socket.socket]:
@@ -79,8 +81,8 @@ def probe(path: Path, here: Here, peers: Sequence[Peer], seconds: float) -> Mapp
     try:
         with talk:
             _connect(host, route, path, here, peers)
-            talk.bind((_inside(here.number), _PORT))
-            return _talk(talk, here, peers, seconds)
+            talk.bind((_inner_address(here.number), _PORT))
+            return _exchange_packets(talk, here, peers, seconds)
     finally:
         route.run([link_messages.link_delete(name="vxprobe")])
         route.close()
@@ -89,7 +91,7 @@ def probe(path: Path, here: Here, peers: Sequence[Peer], seconds: float) -> Mapp
 
 
 def _connect(
-    host: netlink.Socket, route: netlink.Socket, path: Path, here: Here, peers: Sequence[Peer]
+    host: netlink.Socket, route: netlink.Socket, path: Path, here: LocalEndpoint, peers: Sequence[Peer]
 ) -> None:
     bridge, vxlan, mtu = 1 << 20, (1 << 20) + 1, here.mtu - OVERHEAD
     with namespaces.opened(path) as descriptor:
@@ -108,20 +110,20 @@ def _connect(
         [
             link_messages.bridge("brprobe", index=bridge, mac=_mac(here.number), mtu=mtu),
             *link_messages.enslave(vxlan, bridge, suppress=True),
-            route_messages.address(bridge, f"{_inside(here.number)}/16"),
+            route_messages.address(bridge, f"{_inner_address(here.number)}/16"),
         ]
     )
     for peer in peers:
         mac = _mac(peer.number)
         route.run(
             [
-                route_messages.neighbour(bridge, _inside(peer.number), mac),
+                route_messages.neighbour(bridge, _inner_address(peer.number), mac),
                 route_messages.forward(vxlan, mac, peer.address),
             ]
         )
 
 
-def _inside(number: int) -> str:
+def _inner_address(number: int) -> str:
     return f"10.0.{number >> 8}.{number & 255}"
 
 
@@ -129,9 +131,11 @@ def _mac(number: int, kind: int = 0) -> str:
     return f"02:50:53:{kind:02x}:{number >> 8:02x}:{number & 255:02x}"
 
 
-def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
+def _exchange_packets(
+    talk: socket.socket, here: LocalEndpoint, peers: Sequence[Peer], seconds: float
+) -> Mapping[int, ProbeResult]:
     """Send requests and replies until the time is up."""
-    found = {peer.number: Answers() for peer in peers}
+    found = {peer.number: ProbeResult() for peer in peers}
     end, ask = time.monotonic() + seconds, 0.0
     arriving = select.poll()  # select() cannot take the high descriptors of an agent with many ports
     arriving.register(talk, select.POLLIN)
@@ -140,14 +144,14 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
             ask = now + _INTERVAL
             for peer in peers:
                 for mtu in _sizes_to_try(here.mtu, found[peer.number]):
-                    head = _HEAD.pack(_ASK, mtu == here.mtu, here.number, now)
+                    head = _HEAD.pack(_REQUEST, mtu == here.mtu, here.number, now)
                     _send(talk, head.ljust(mtu - OVERHEAD - _HEADERS, b"\0"), peer.number)
         if not arriving.poll(1000 * max(min(ask, end) - now, 0)):
             continue
         data = talk.recv(65536)
         kind, large, number, asked = _HEAD.unpack_from(data)
-        if kind == _ASK:
-            _send(talk, _HEAD.pack(_ANSWER, large, here.number, asked) + data[_HEAD.size :], number)
+        if kind == _REQUEST:
+            _send(talk, _HEAD.pack(_REPLY, large, here.number, asked) + data[_HEAD.size :], number)
         elif number in found:
             answers = found[number]
             delay = time.monotonic() - asked
@@ -158,7 +162,7 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
     return found
 
 
-def _sizes_to_try(link_mtu: int, answers: Answers) -> Sequence[int]:
+def _sizes_to_try(link_mtu: int, answers: ProbeResult) -> Sequence[int]:
     """Return the outer packet sizes to try in the next round of the test; 0 stands for the smallest packet."""
     narrow = answers.delay >= 0 and not answers.large
     return (0, link_mtu, *(mtu for mtu in _COMMON_MTUS if narrow and answers.mtu < mtu < link_mtu))
@@ -167,6 +171,6 @@ def _sizes_to_try(link_mtu: int, answers: Answers) -> Sequence[int]:
 def _send(talk: socket.socket, data: bytes, number: int) -> None:
     """Send a packet. A send error counts as packet loss."""
     try:
-        talk.sendto(data, (_inside(number), _PORT))
+        talk.sendto(data, (_inner_address(number), _PORT))
     except OSError:
         return

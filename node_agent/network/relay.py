@@ -17,17 +17,17 @@ from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from typing import cast
 
-from node_agent.network.tcp_proxy import SERVING, Carrier, Target, send_port
+from node_agent.network.tcp_proxy import SERVING, Target, TcpProxy, send_port
 from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
 from pyswarm.host.subprocesses import spawn
 
 _log = logging.getLogger(__name__)
 
-MANY, WITHIN = 50, 2.0
+BURST_CONNECTIONS, BURST_SECONDS = 50, 2.0
 """When this many connections arrive within this many seconds, a helper process takes over proxying them."""
 _BACKLOG = 1024
-_AT_A_TIME = 100
+_PORT_BATCH = 100
 """How many ports are opened or closed before yielding to the event loop."""
 _HELPER_TIMEOUT = 1.0
 """Seconds allowed for sending a port to the helper process."""
@@ -46,30 +46,30 @@ class Relay:
     helper process takes over, so that DNS responses are not delayed."""
 
     def __init__(self) -> None:
-        self._carrier: Carrier | None = None
+        self._proxy: TcpProxy | None = None
         self._served: dict[Port, Target] = {}
         self._listeners: dict[int, socket.socket] = {}
         """The TCP listeners."""
         self._datagrams: dict[int, asyncio.DatagramTransport] = {}
         self._not_served: set[Port] = set()
         """The ports that another program uses on IPv6, kept so that the warning is logged once."""
-        self._recent: deque[float] = deque(maxlen=MANY)
+        self._recent: deque[float] = deque(maxlen=BURST_CONNECTIONS)
         """The times of the latest connections that the agent accepted."""
-        self.carried = 0
+        self.accepted = 0
         """The number of connections that the agent accepted itself."""
         self._jobs = Background()
-        self._helping: asyncio.Task[None] | None = None
+        self._helper_task: asyncio.Task[None] | None = None
         self.helper: socket.socket | None = None
         """The control socket of the helper process, while it runs."""
 
     async def serve(self, wanted: Mapping[Port, Target]) -> None:
         """Listen on exactly these ports, proxying each to its target. Existing connections on a removed port stay
         open."""
-        self._carrier = self._carrier or Carrier(self._on_accepted)
+        self._proxy = self._proxy or TcpProxy(self._on_accepted)
         changed = [port for port, target in self._served.items() if wanted.get(port) != target]
         for number, port in enumerate(changed, 1):
-            self._give_up(port)
-            if number % _AT_A_TIME == 0:
+            self._stop_serving(port)
+            if number % _PORT_BATCH == 0:
                 await asyncio.sleep(0)
         self._not_served &= wanted.keys()
         for number, port in enumerate([port for port in wanted if port not in self._served], 1):
@@ -80,7 +80,7 @@ class Relay:
                 self._warn(port, exc)
                 if exc.errno == errno.EMFILE:
                     break
-            if number % _AT_A_TIME == 0:
+            if number % _PORT_BATCH == 0:
                 await asyncio.sleep(0)
 
     def _warn(self, port: Port, exc: OSError) -> None:
@@ -94,35 +94,35 @@ class Relay:
         protocol, number = port
         if protocol == "udp":
             endpoint = asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Datagrams(target), sock=_affordable(_udp_listener(number))
+                lambda: _Datagrams(target), sock=_check_descriptor_reserve(_udp_listener(number))
             )
             self._datagrams[number] = (await endpoint)[0]
             return
-        assert self._carrier is not None, "the TCP proxy is created first"
-        listening = _affordable(
+        assert self._proxy is not None, "the TCP proxy is created first"
+        listening = _check_descriptor_reserve(
             socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
         )
         listening.setblocking(False)
         self._listeners[number] = listening
-        self._carrier.add(number, listening, target)
+        self._proxy.add(number, listening, target)
         self._send_to_helper(number, listening, target)
 
-    def _give_up(self, port: Port) -> None:
+    def _stop_serving(self, port: Port) -> None:
         protocol, number = port
         del self._served[port]
         if protocol == "udp":
             self._datagrams.pop(number).close()
             return
-        assert self._carrier is not None, "the port has a listener"
+        assert self._proxy is not None, "the port has a listener"
         self._send_to_helper(number, None)
         del self._listeners[number]
-        self._carrier.drop(number)
+        self._proxy.drop(number)
 
     async def close(self) -> None:
         await self.serve({})
         await self._jobs.end()
-        if self._carrier is not None:
-            await self._carrier.close()
+        if self._proxy is not None:
+            await self._proxy.close()
 
     # ------------------------------------------------------------------------------ many clients
 
@@ -130,24 +130,24 @@ class Relay:
         """Count an accepted connection, and start the helper process if the rate is high."""
         now = asyncio.get_running_loop().time()
         self._recent.append(now)
-        self.carried += 1
-        many = len(self._recent) == MANY and now - self._recent[0] < WITHIN
-        if many and (self._helping is None or self._helping.done()):
-            self._helping = self._jobs.start(
+        self.accepted += 1
+        many = len(self._recent) == BURST_CONNECTIONS and now - self._recent[0] < BURST_SECONDS
+        if many and (self._helper_task is None or self._helper_task.done()):
+            self._helper_task = self._jobs.start(
                 self._run_helper(), name="proxy IPv6 clients in a helper process"
             )
 
     def _send_to_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
-        if self.helper is None or self._helping is None:
+        if self.helper is None or self._helper_task is None:
             return
         try:
             send_port(self.helper, port, listening, target)
         except OSError:  # it has exited or is hung: accept the connections here again
-            self._helping.cancel()
+            self._helper_task.cancel()
 
     async def _run_helper(self) -> None:
         """Run the helper process, which accepts new connections until it exits after being idle."""
-        assert self._carrier is not None, "the agent's TCP proxy exists"
+        assert self._proxy is not None, "the agent's TCP proxy exists"
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         async with AsyncExitStack() as stack:
             stack.enter_context(ours)
@@ -170,12 +170,12 @@ class Relay:
                 await process.wait()
             finally:
                 self.helper = None
-                self._carrier.pause(False)
+                self._proxy.pause(False)
                 self._recent.clear()
 
     async def _hand_over(self, helper: socket.socket) -> None:
         """Send the listening sockets to the helper process once it is ready."""
-        assert self._carrier is not None, "the agent's TCP proxy exists"
+        assert self._proxy is not None, "the agent's TCP proxy exists"
         helper.setblocking(False)
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:
             return
@@ -183,10 +183,10 @@ class Relay:
         for number, listening in self._listeners.items():
             send_port(helper, number, listening, self._served["tcp", number])
         self.helper = helper
-        self._carrier.pause(True)
+        self._proxy.pause(True)
 
 
-def _affordable(listener: socket.socket) -> socket.socket:
+def _check_descriptor_reserve(listener: socket.socket) -> socket.socket:
     """Return the listening socket, or close it and raise OSError if the agent is running short of file descriptors."""
     if is_scarce(listener.fileno()):
         listener.close()
@@ -224,30 +224,30 @@ class _Datagrams(asyncio.DatagramProtocol):
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
         known = self._clients.get(addr)
         there = known[0] if known is not None else self._open(addr)
-        self._keep(addr, there)
+        self._reset_idle_timer(addr, there)
         with contextlib.suppress(OSError):  # there is no listener: drop the packet, as UDP does
             there.send(data)
 
     def _open(self, client: tuple[str, int]) -> socket.socket:
         if len(self._clients) >= _UDP_CLIENTS:
-            self._forget(next(iter(self._clients)))
+            self._close_client(next(iter(self._clients)))
         there = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         there.connect(self._target)
-        self._loop.add_reader(there, self._answer, client, there)
+        self._loop.add_reader(there, self._forward_reply, client, there)
         return there
 
-    def _answer(self, client: tuple[str, int], there: socket.socket) -> None:
+    def _forward_reply(self, client: tuple[str, int], there: socket.socket) -> None:
         with contextlib.suppress(OSError):
             self._transport.sendto(there.recv(65536), client)
-            self._keep(client, there)
+            self._reset_idle_timer(client, there)
 
-    def _keep(self, client: tuple[str, int], there: socket.socket) -> None:
+    def _reset_idle_timer(self, client: tuple[str, int], there: socket.socket) -> None:
         """Restart the client's idle timer."""
         if known := self._clients.pop(client, None):
             known[1].cancel()
-        self._clients[client] = there, self._loop.call_later(_UDP_IDLE, self._forget, client)
+        self._clients[client] = there, self._loop.call_later(_UDP_IDLE, self._close_client, client)
 
-    def _forget(self, client: tuple[str, int]) -> None:
+    def _close_client(self, client: tuple[str, int]) -> None:
         there, timer = self._clients.pop(client)
         timer.cancel()
         self._loop.remove_reader(there)
@@ -255,4 +255,4 @@ class _Datagrams(asyncio.DatagramProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         for client in list(self._clients):
-            self._forget(client)
+            self._close_client(client)

@@ -23,7 +23,7 @@ _SYN = 0x02
 _TTL = 64
 
 
-class Prompter:
+class ResetSender:
     """Sends the SYN packets that trigger connection resets, through raw sockets in the namespace in which
     this object was created.
     """
@@ -40,7 +40,7 @@ class Prompter:
         for item in self._sockets.values():
             item.close()
 
-    def prompt(self, client: tuple[str, int], server: tuple[str, int]) -> None:
+    def send(self, client: tuple[str, int], server: tuple[str, int]) -> None:
         """Send the client a SYN from the server's address, to trigger the reset. Does nothing if the client is
         unreachable."""
         family = family_of(client[0])

@@ -22,7 +22,7 @@ IDLE = 60.0
 """Seconds without a connection after which the helper process exits, and the agent accepts connections itself again."""
 SERVING = b"serving"
 """The message that the process sends once it is ready."""
-_NO_MORE = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+_RESOURCE_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _PAUSE = 1.0
 """Seconds before accepting again after running out of file descriptors."""
 _ACCEPT_BATCH = 64
@@ -34,20 +34,20 @@ Target = tuple[str, int]
 """Address and port."""
 
 
-class Carrier:
+class TcpProxy:
     """Accepts connections on listening sockets, by port, and proxies them."""
 
-    def __init__(self, taken: Callable[[], None] = lambda: None) -> None:
-        """Create the proxy. `taken` is called for each accepted connection."""
-        self._taken = taken
+    def __init__(self, on_accepted: Callable[[], None] = lambda: None) -> None:
+        """Create the proxy. `on_accepted` is called for each accepted connection."""
+        self._on_accepted = on_accepted
         self._listeners: dict[int, tuple[socket.socket, Target]] = {}
         self._paused = False
-        self._talks = Background()
+        self._connections = Background()
         self._loop = asyncio.get_running_loop()
 
     @property
     def busy(self) -> bool:
-        return bool(self._talks)
+        return bool(self._connections)
 
     def add(self, port: int, listening: socket.socket, target: Target) -> None:
         """Start accepting connections on a listening socket and proxying them to `target`.
@@ -75,32 +75,32 @@ class Carrier:
         """Close all listeners and connections."""
         for port in list(self._listeners):
             self.drop(port)
-        await self._talks.end()
+        await self._connections.end()
 
-    def _take(self, port: int) -> None:
+    def _accept(self, port: int) -> None:
         listening, target = self._listeners[port]
         for _ in range(_ACCEPT_BATCH):
             try:
                 client, _ = listening.accept()
             except OSError as error:  # usually no connection is pending, or another process accepted it first
-                if error.errno in _NO_MORE:
+                if error.errno in _RESOURCE_ERRORS:
                     self._loop.remove_reader(listening)
                     self._loop.call_later(_PAUSE, self._resume, port)
                 return
             client.setblocking(False)
-            self._talks.start(_carry(client, target), f"client of port {port}")
-            self._taken()
+            self._connections.start(_proxy_connection(client, target), f"client of port {port}")
+            self._on_accepted()
 
     def _resume(self, port: int) -> None:
         if port in self._listeners and not self._paused:
-            self._loop.add_reader(self._listeners[port][0], self._take, port)
+            self._loop.add_reader(self._listeners[port][0], self._accept, port)
 
 
 class _ConnectionState:
     """The state that both sides of a proxied connection share."""
 
     def __init__(self) -> None:
-        self.over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.broken = False
         self._eof_seen = 0
 
@@ -114,16 +114,16 @@ class _ConnectionState:
         self._end()
 
     def _end(self) -> None:
-        if not self.over.done():
-            self.over.set_result(None)
+        if not self.closed.done():
+            self.closed.set_result(None)
 
 
-class _End(asyncio.Protocol):
+class _Side(asyncio.Protocol):
     """One side of a proxied connection. It writes what it receives to the other side."""
 
     def __init__(self, talk: _ConnectionState) -> None:
         self.transport: asyncio.Transport | None = None
-        self._talk = talk
+        self._state = talk
         self._other: asyncio.Transport | None = None
         self._early = bytearray()
         """Data received before the other side was connected."""
@@ -152,7 +152,7 @@ class _End(asyncio.Protocol):
         if self._other is not None:
             with suppress(OSError):  # it has just disconnected
                 self._other.write_eof()
-        self._talk.note_eof()
+        self._state.note_eof()
         return True
 
     def pause_writing(self) -> None:
@@ -164,10 +164,10 @@ class _End(asyncio.Protocol):
             self._other.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._talk.lost(exc)
+        self._state.lost(exc)
 
 
-async def _carry(client: socket.socket, target: Target) -> None:
+async def _proxy_connection(client: socket.socket, target: Target) -> None:
     """Proxy one connection. If the target refuses it, the client gets a reset."""
     loop = asyncio.get_running_loop()
     server = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
@@ -179,14 +179,14 @@ async def _carry(client: socket.socket, target: Target) -> None:
         client.close()
         return
     talk = _ConnectionState()
-    here, there = _End(talk), _End(talk)
+    here, there = _Side(talk), _Side(talk)
     try:
         await loop.connect_accepted_socket(lambda: here, client)
         await loop.create_connection(lambda: there, sock=server)
         assert here.transport is not None and there.transport is not None, "both sides are connected"
         here.join(there.transport)
         there.join(here.transport)
-        await talk.over
+        await talk.closed
     finally:
         for side in (here, there):
             if side.transport is not None:
@@ -208,11 +208,11 @@ async def _serve(control: socket.socket) -> None:
     loop = asyncio.get_running_loop()
     ended, last = asyncio.Event(), loop.time()
 
-    def taken() -> None:
+    def on_accepted() -> None:
         nonlocal last
         last = loop.time()
 
-    carrier = Carrier(taken)
+    carrier = TcpProxy(on_accepted)
 
     def read_control() -> None:
         data, descriptors, _, _ = socket.recv_fds(control, _MESSAGE, 1)

@@ -93,7 +93,7 @@ def _public(key: str) -> str:
     return base64.b64encode(public.public_bytes_raw()).decode()
 
 
-def missing() -> MissingProgram | None:
+def missing_program() -> MissingProgram | None:
     """Return an error for the program that this machine lacks for WireGuard, or None.
 
     No module is loaded and nothing is started.
@@ -162,7 +162,7 @@ class Tunnel:
     def offered_key(self, renew_before: float = 0.0) -> str:
         """Return the public key to report to the managers, renewing it if it is older than that Unix time. "" if
         WireGuard is not installed."""
-        if missing():
+        if missing_program():
             return ""
         self.keys.renew(renew_before)
         return self.keys.offered()
@@ -172,7 +172,7 @@ class Tunnel:
         """A netlink socket in the tunnel's namespace. Links created through it send their packets through the
         tunnel."""
         if self._inner is None:
-            enter = namespaces.inside if namespaces.held(self._path) else namespaces.create
+            enter = namespaces.run_in if namespaces.is_mounted(self._path) else namespaces.create
             self._inner = enter(self._path, netlink.Socket)
         return self._inner
 
@@ -198,11 +198,11 @@ class Tunnel:
             self._settings = ""
         if settings != self._settings:
             self._apply_settings(settings)
-        if device is None or device.mtu != mtu or not device.up or self._moved(device.index):
+        if device is None or device.mtu != mtu or not device.up or self._address_changed(device.index):
             self._bring_up(mtu)
         return device is None
 
-    def _moved(self, index: int) -> bool:
+    def _address_changed(self, index: int) -> bool:
         """Return whether the WireGuard device still has this node's previous address."""
         return self._addr not in {
             cidr.partition("/")[0] for at, cidr in self.route.addresses() if at == index
@@ -219,7 +219,7 @@ class Tunnel:
 
     def _make(self, host: netlink.Socket) -> None:
         """Create the WireGuard device in the tunnel's namespace, without bringing it up."""
-        if reason := missing():
+        if reason := missing_program():
             raise reason
         # Left by an agent that was killed at this point
         host.run([link_messages.link_delete(name=self._device)])
@@ -264,7 +264,7 @@ class Tunnel:
         continue."""
         same_key = settings.splitlines()[1:2] == self._settings.splitlines()[1:2] or not self._settings
         verb = "syncconf" if same_key else "setconf"
-        done = namespaces.inside(
+        done = namespaces.run_in(
             self._path, lambda: _run("wg", verb, self._device, "/dev/stdin", given=settings)
         )
         if done.returncode:
@@ -292,7 +292,7 @@ class Tunnel:
 
     def remove(self) -> None:
         """Remove the tunnel; wireguard-go exits with its device. Idempotent."""
-        if namespaces.held(self._path):
+        if namespaces.is_mounted(self._path):
             self.route.run([link_messages.link_delete(name=self._device)])
             # A killed wireguard-go leaves its control socket behind.
             (_CONTROL / f"{self._device}.sock").unlink(missing_ok=True)
@@ -314,7 +314,7 @@ def _enlarge_buffers_of(pid: int) -> None:
     try:
         for path in Path(f"/proc/{pid}/fd").iterdir():
             if str(path.readlink()).startswith("socket:"):
-                with _borrowed(process, int(path.name)) as theirs:
+                with _duplicate_socket(process, int(path.name)) as theirs:
                     if theirs.type == socket.SOCK_DGRAM and theirs.family != socket.AF_UNIX:
                         theirs.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER)
                         theirs.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, _BUFFER)
@@ -322,7 +322,7 @@ def _enlarge_buffers_of(pid: int) -> None:
         os.close(process)
 
 
-def _borrowed(process: int, descriptor: int) -> socket.socket:
+def _duplicate_socket(process: int, descriptor: int) -> socket.socket:
     """Duplicate another process's socket (pidfd_getfd(2))."""
     found = _libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
     if found < 0:

@@ -1,4 +1,4 @@
-"""Computes the runtime API commands that take a running HAProxy from one layout to the next. Pure."""
+"""Computes the runtime API commands that take a running HAProxy from one layout to the next. Does no I/O."""
 
 from __future__ import annotations
 

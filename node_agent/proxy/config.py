@@ -1,4 +1,4 @@
-"""Renders a layout as HAProxy's configuration files, for versions 2.6 to 3.0. Pure.
+"""Renders a layout as HAProxy's configuration files, for versions 2.6 to 3.0. Does no I/O.
 
 File names are relative to the proxy's directory, in which HAProxy is started."""
 

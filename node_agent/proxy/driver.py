@@ -22,7 +22,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 _log = logging.getLogger(__name__)
-_FEW = 20
+_MAX_SINGLE_READS = 20
 """Up to this many backends, counters are read per backend instead of all at once."""
 
 
@@ -86,7 +86,9 @@ class Driver:
         """Return the certificates by file name, without those that OpenSSL rejects: HAProxy would not start with
         them."""
         known = self._certificates
-        self._certificates = {each: known[each] if each in known else _checked(each) for each in certificates}
+        self._certificates = {
+            each: known[each] if each in known else _valid_certificate_file(each) for each in certificates
+        }
         self._unusable += [
             reason(Code.PROXY_CERTIFICATE_INVALID, host=each.id)
             for each, file in self._certificates.items()
@@ -97,7 +99,7 @@ class Driver:
     def _lacks_free_port(self) -> bool:
         """Note which ports other programs use, and return whether HAProxy is not listening on one that is free."""
         held = self._haproxy.held_ports()
-        self._held = {port: self._held.get(port) or _held(port) for port in sorted(held)}
+        self._held = {port: self._held.get(port) or _port_held_reason(port) for port in sorted(held)}
         return bool({self._haproxy.http_port, self._haproxy.https_port} - self._haproxy.ports() - held)
 
     def _change(self, wanted: Layout, sites: Sequence[Site]) -> bool:
@@ -132,7 +134,7 @@ class Driver:
         if self._layout is None:
             return
         try:
-            totals = self._haproxy.ask(f"show stat {FRONTEND} 1 -1")
+            totals = self._haproxy.command(f"show stat {FRONTEND} 1 -1")
             if totals != self._totals:
                 self._count(self._layout.backends)
                 self._totals = totals
@@ -140,11 +142,11 @@ class Driver:
             _log.debug("cannot read the proxy's counters: %s", error)
 
     def _count(self, backends: Sequence[Backend]) -> None:
-        if len(backends) > _FEW:
-            self._traffic.add(backends, self._haproxy.ask("show stat -1 6 -1"))
+        if len(backends) > _MAX_SINGLE_READS:
+            self._traffic.add(backends, self._haproxy.command("show stat -1 6 -1"))
             return
         for backend in backends:
-            self._traffic.add([backend], self._haproxy.ask(f"show stat {backend.name} 6 -1"))
+            self._traffic.add([backend], self._haproxy.command(f"show stat {backend.name} 6 -1"))
 
     def report(self) -> ProxyReport:
         served = self._layout or Layout()
@@ -160,12 +162,12 @@ class Driver:
         )
 
 
-def _held(port: int) -> Reason:
-    holder = port_owners.who(PortConfig(target_port=port, published_port=port))
+def _port_held_reason(port: int) -> Reason:
+    holder = port_owners.describe_listener(PortConfig(target_port=port, published_port=port))
     return reason(Code.PROXY_PORT_HELD, port=port, holder=holder)
 
 
-def _checked(certificate: ProxyCertificate) -> tuple[str, Certificate] | None:
+def _valid_certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate] | None:
     """Return the certificate's file, or None if OpenSSL refuses it."""
     name, file = layout.certificate_file(certificate)
     with os.fdopen(os.memfd_create("certificate"), "w") as memory:

@@ -85,12 +85,12 @@ class HAProxy:
             try:
                 _run(argv, self._directory, log.fileno())
             except Unavailable:
-                self._forget(generation)
+                self._remove_generation_files(generation)
                 raise
         self._generation = generation
         for older in self._generations():
             if older != generation and not self._pid(older):
-                self._forget(older)
+                self._remove_generation_files(older)
 
     def _write(self, layout: Layout, generation: int, held: Collection[int], log: int) -> None:
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -108,7 +108,7 @@ class HAProxy:
         ports = (str(port) for port in (self.http_port, self.https_port) if port not in held)
         self._file(generation, "ports").write_text(" ".join(ports))
 
-    def _forget(self, generation: int) -> None:
+    def _remove_generation_files(self, generation: int) -> None:
         for suffix in ("pid", "sock", "ports"):
             self._file(generation, suffix).unlink(missing_ok=True)
 
@@ -121,7 +121,7 @@ class HAProxy:
 
     # ------------------------------------------------------------------------------------ the runtime API
 
-    def ask(self, line: str, payload: str = "") -> str:
+    def command(self, line: str, payload: str = "") -> str:
         """Send a command and return the response. Raises OSError."""
         with socket.socket(socket.AF_UNIX) as stream:
             stream.settimeout(TIMEOUT)
@@ -135,7 +135,7 @@ class HAProxy:
 
     def run(self, command: Command) -> None:
         """Run a command. Raises Unavailable if HAProxy refuses it."""
-        response = self.ask(command.line, command.payload)
+        response = self.command(command.line, command.payload)
         if not command.succeeded(response):
             raise Unavailable(f"HAProxy refused `{command.line}`: {response.strip()}")
 

@@ -1,4 +1,4 @@
-"""Assigns each route to an HAProxy backend, and each task to one of that backend's servers. Pure.
+"""Assigns each route to an HAProxy backend, and each task to one of that backend's servers. Does no I/O.
 
 Backends and servers cannot safely be added to a running HAProxy, so each configuration has spare ones. A change that
 fits into them needs no reload."""
@@ -19,7 +19,7 @@ from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import basic_auth_users, route_id
 
 SPARE_BACKENDS = 16
-LEAST_SERVERS = 4
+MIN_SERVERS = 4
 DEFAULT_OPTIONS = rules.options(Route(host=""), {})
 _TOKEN = re.compile(r"[A-Za-z0-9_.-]+")
 
@@ -174,9 +174,11 @@ def new_backends(sites: Iterable[Site]) -> tuple[Backend, ...]:
     wanted: list[Site | None] = [*_by_key(sites).values(), *[None] * SPARE_BACKENDS]
     backends: list[Backend] = []
     for number, site in enumerate(wanted, 1):
-        size = max(LEAST_SERVERS, 2 * len(site.servers) if site else 0)
+        size = max(MIN_SERVERS, 2 * len(site.servers) if site else 0)
         backends.append(
-            _filled(Backend(f"b{number}", site.options if site else DEFAULT_OPTIONS, (None,) * size), site)
+            _assign_site(
+                Backend(f"b{number}", site.options if site else DEFAULT_OPTIONS, (None,) * size), site
+            )
         )
     return tuple(backends)
 
@@ -189,13 +191,13 @@ def refitted(backends: Sequence[Backend], sites: Iterable[Site]) -> tuple[Backen
     for backend in backends:
         site = waiting.get(backend.site.key) if backend.site is not None else None
         stays = site is not None and _fits(backend, site)
-        placed.append(_filled(backend, waiting.pop(site.key) if site is not None and stays else None))
+        placed.append(_assign_site(backend, waiting.pop(site.key) if site is not None and stays else None))
     for site in waiting.values():
         position = next((each for each in spare if _fits(placed[each], site)), None)
         if position is None:
             return None
         spare.remove(position)
-        placed[position] = _filled(placed[position], site)
+        placed[position] = _assign_site(placed[position], site)
     return tuple(placed)
 
 
@@ -211,7 +213,7 @@ def _identity(server: Server) -> tuple[str, Endpoint]:
     return server.task_id, server.endpoint
 
 
-def _filled(backend: Backend, site: Site | None) -> Backend:
+def _assign_site(backend: Backend, site: Site | None) -> Backend:
     """Return the backend changed to serve `site`, or emptied for None. Servers that it already has keep their slots."""
     if backend.site == site:
         return backend

@@ -1,4 +1,4 @@
-"""Translates a route's options into the lines of its HAProxy backend. Pure.
+"""Translates a route's options into the lines of its HAProxy backend. Does no I/O.
 
 The managers have validated every field. Free text is also quoted here, so that HAProxy cannot read it as
 configuration."""

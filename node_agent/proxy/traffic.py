@@ -1,4 +1,4 @@
-"""Adds up HAProxy's counters by route and by task. Pure.
+"""Adds up HAProxy's counters by route and by task. Does no I/O.
 
 HAProxy counts by backend and server. Both are reused for other routes and tasks, and a reload resets their counters."""
 

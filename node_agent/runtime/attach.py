@@ -19,7 +19,7 @@ from pyswarm.concurrency import run_concurrently, until_first
 
 _PACKET = 1 << 16
 """Receive buffer size in bytes, larger than any packet from conmon."""
-_PIECE = 8192
+_INPUT_CHUNK = 8192
 """Bytes of input per packet. conmon's buffer is larger."""
 _STDERR = 3
 """conmon's first byte for the standard error stream; 2 is standard output."""
@@ -79,7 +79,7 @@ class Attachment:
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
         """Yield the container's output as it arrives, then its exit code (0 immediately if the client
-        detaches). Closing the generator leaves the process running; if `stays` is true, the caller must then
+        detaches). Closing the generator leaves the process running; if `stays_open` is true, the caller must then
         run `idle`.
         """
         try:
@@ -89,11 +89,11 @@ class Attachment:
                 code = 0 if self._detached.is_set() else await self._code()
                 yield "exit", str(code).encode()
         finally:
-            if not self.stays:
+            if not self.stays_open:
                 self._stream.close()
 
     @property
-    def stays(self) -> bool:
+    def stays_open(self) -> bool:
         """Whether the socket must stay open after the client has disconnected."""
         return self._detached.is_set() or self._holds_input
 
@@ -133,8 +133,8 @@ class Attachment:
                 elif kind == "eof":
                     self._end_of_input()
                 else:
-                    for start in range(0, len(data), _PIECE):
-                        await loop.sock_sendall(self._stream, data[start : start + _PIECE])
+                    for start in range(0, len(data), _INPUT_CHUNK):
+                        await loop.sock_sendall(self._stream, data[start : start + _INPUT_CHUNK])
 
     def _end_of_input(self) -> None:
         if not self._terminal and not self._holds_input:

@@ -25,7 +25,11 @@ DIRECTORIES = (Path("/etc/cdi"), Path("/var/run/cdi"))
 ALL = "all"
 """By convention, the device name that stands for all devices of a kind."""
 _SUPPORTED = frozenset(("env", "deviceNodes", "mounts", "hooks", "additionalGids"))
-_NEEDED = {"deviceNodes": ("path",), "mounts": ("hostPath", "containerPath"), "hooks": ("hookName", "path")}
+_REQUIRED_KEYS = {
+    "deviceNodes": ("path",),
+    "mounts": ("hostPath", "containerPath"),
+    "hooks": ("hookName", "path"),
+}
 """The required keys in each kind of CDI container edit."""
 
 
@@ -103,7 +107,7 @@ def parse(text: str) -> Sequence[Device]:
 
 def _edits(holder: Json) -> Json:
     edits: Json = holder.get("containerEdits") or {}
-    for kind, needed in _NEEDED.items():
+    for kind, needed in _REQUIRED_KEYS.items():
         for entry in edits.get(kind) or ():
             for name in needed:
                 if not isinstance(entry[name], str):
@@ -134,12 +138,12 @@ def resources(devices: Devices) -> tuple[GenericResource, ...]:
 # ------------------------------------------------------------------------------------------ what is wanted
 
 
-def wants(task: Task) -> bool:
+def wants_devices(task: Task) -> bool:
     """Return whether the task requests any device by name or kind."""
-    return bool(task.spec.container.device_requests or _named(task))
+    return bool(task.spec.container.device_requests or _named_devices(task))
 
 
-def _named(task: Task) -> list[str]:
+def _named_devices(task: Task) -> list[str]:
     """Return the devices that the scheduler reserved for the task, then those that it requests by name."""
     reserved = (f"{resource.kind}={resource.string_value}" for resource in task.assigned_generic)
     asked = (device.path_on_host for device in task.spec.container.devices)
@@ -148,7 +152,7 @@ def _named(task: Task) -> list[str]:
 
 def chosen(task: Task, devices: Devices) -> Sequence[Device]:
     """Return the devices for a task. Raises Invalid, naming the field, if the node lacks one."""
-    names = _named(task)
+    names = _named_devices(task)
     for index, request in enumerate(task.spec.container.device_requests):
         names += _requested(request, devices, f"device_requests[{index}]")
     for name in names:

@@ -89,7 +89,7 @@ async def start(request: Start, environment: dict[str, str]) -> int:
         finally:
             os.close(writer)
         try:
-            answer = await _answer(reader, request)
+            answer = await _read_first_line(reader, request)
         finally:
             # conmon's first process exits right after it forks, so it should be gone by now.
             if process.poll() is None:
@@ -118,7 +118,7 @@ def _spawn(request: Start, environment: dict[str, str], writer: int) -> subproce
         os.close(errors)
 
 
-async def _answer(reader: int, request: Start) -> bytes:
+async def _read_first_line(reader: int, request: Start) -> bytes:
     """Return the first line that conmon sends, or b"" if it exits without one."""
     os.set_blocking(reader, False)
     data = b""

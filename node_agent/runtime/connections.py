@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 _LISTEN = "0A"
-_OVER = ("05", "06", "07")
+_FINISHED_STATES = ("05", "06", "07")
 """The TCP states FIN_WAIT2, TIME_WAIT and CLOSE, in which the peer has received everything that was sent to it."""
 _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
@@ -31,7 +31,9 @@ def connected(rows: Iterable[str]) -> bool:
     """Return whether a listening port has a TCP connection that may still send data."""
     sockets = [(local, state) for _, local, _, state, *_ in map(str.split, rows) if not _internal(local)]
     served = {_port(local) for local, state in sockets if state == _LISTEN}
-    return any(_port(local) in served for local, state in sockets if state not in (_LISTEN, *_OVER))
+    return any(
+        _port(local) in served for local, state in sockets if state not in (_LISTEN, *_FINISHED_STATES)
+    )
 
 
 def bound(rows: Iterable[str]) -> bool:

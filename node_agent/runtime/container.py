@@ -18,7 +18,7 @@ from node_agent.runtime import cgroups, conmon, kernel_log
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.execs import kill_session
 from node_agent.runtime.oci_spec.context import Json
-from node_agent.runtime.processes import alive, ends, open_process, read_pid, read_text, start_time
+from node_agent.runtime.processes import alive, exits_within, open_process, read_pid, read_text, start_time
 from pyswarm.clock import Clock
 from pyswarm.errors import NotFound, Unavailable
 
@@ -28,7 +28,7 @@ UNKNOWN_EXIT = 137
 """The exit code reported when the container's monitor was killed and the real code is unknown."""
 KILL_TIMEOUT = 10.0
 """Seconds that a killed container may take to exit (its processes may be blocked on a disk)."""
-_LACK_PAUSE = 1.0
+_RESOURCE_RETRY_DELAY = 1.0
 """Seconds before retrying after the machine ran out of file descriptors."""
 
 
@@ -135,7 +135,7 @@ class Container:
                 kill_session(leader, self.processes)
             document.unlink(missing_ok=True)
 
-    async def settle(self) -> None:
+    async def wait_for_creation(self) -> None:
         """Wait for a conmon that a previous agent started and that is still creating the container."""
         deadline = self._clock.monotonic() + conmon.CREATE_TIMEOUT
         while not self.pid and self._monitor is not None and self._clock.monotonic() < deadline:
@@ -178,10 +178,10 @@ class Container:
         if monitor is None:
             return
         asyncio.get_running_loop().remove_reader(monitor)
-        if not await ends(monitor, 2.0):
+        if not await exits_within(monitor, 2.0):
             with suppress(ProcessLookupError):
                 signal.pidfd_send_signal(monitor, signal.SIGKILL)
-            await ends(monitor, 2.0)
+            await exits_within(monitor, 2.0)
 
     def _on_monitor_end(self) -> None:
         """Handle conmon's exit. Unless it was killed, it has just written the exit file."""
@@ -192,7 +192,7 @@ class Container:
             log.warning("task %s has exited, but its exit code cannot be read yet: %s", self.task_id, error)
             if self._monitor is not None:
                 loop.remove_reader(self._monitor)
-            loop.call_later(_LACK_PAUSE, self._retry_exit_check)
+            loop.call_later(_RESOURCE_RETRY_DELAY, self._retry_exit_check)
             return
         _forget_descriptor(self._monitor)
         self._monitor = None
@@ -215,12 +215,12 @@ class Container:
         text = "" if self.ended.done() else read_text(self._exit_file)
         if text.strip().lstrip("-").isdecimal():
             code = int(text) & 0xFF if int(text) >= 0 else UNKNOWN_EXIT
-            self._end(code, self._exit_file.stat().st_mtime)
+            self._set_exit(code, self._exit_file.stat().st_mtime)
 
     def _lost(self) -> None:
         """Record an exit whose real exit code is unknown."""
         if not self.ended.done():
-            self._end(UNKNOWN_EXIT, self._clock.now())
+            self._set_exit(UNKNOWN_EXIT, self._clock.now())
 
     def oom_killed(self, *, failed: bool) -> bool:
         """Return whether the kernel killed one of the container's processes for lack of memory.
@@ -233,7 +233,7 @@ class Container:
         gone = not Path(self.layout.directory(cgroup, "memory")).exists()
         return failed and gone and kernel_log.oom_killed(cgroup, self.pid)
 
-    def _end(self, code: int, finished: float) -> None:
+    def _set_exit(self, code: int, finished: float) -> None:
         oom = self.oom_killed(failed=code != 0)
         _forget_descriptor(self.init)
         self.init = None

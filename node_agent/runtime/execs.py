@@ -28,7 +28,7 @@ from pyswarm.errors import Invalid
 from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
-_MOST_QUEUED = 32
+_MAX_QUEUED = 32
 """Output chunks that may be queued for the reader before the exec's streams are paused."""
 
 _START_POLL_INTERVAL = 0.01
@@ -134,14 +134,14 @@ class Exec:
         except OSError:  # EIO: the other side of the terminal is closed
             data = b""
         if data:
-            self._keep(name, data)
-            if len(self._queue) >= _MOST_QUEUED:
+            self._buffer_output(name, data)
+            if len(self._queue) >= _MAX_QUEUED:
                 self._pause()
         else:
             self._close_output(descriptor)
         self._wakeup.set()
 
-    def _keep(self, name: str, data: bytes) -> None:
+    def _buffer_output(self, name: str, data: bytes) -> None:
         self._queue.append((name, data))
         if len(self._head) < 2048:
             self._head += data[:2048]
@@ -176,7 +176,7 @@ class Exec:
     def _drain(self, descriptor: int, name: str) -> None:
         with suppress(OSError):
             while data := os.read(descriptor, _CHUNK):
-                self._keep(name, data)
+                self._buffer_output(name, data)
         self._close_output(descriptor)
 
     async def _next(self) -> None:
@@ -193,16 +193,16 @@ class Exec:
                 while not self._detached:
                     while self._queue:
                         name, data = self._queue.popleft()
-                        if self._paused and len(self._queue) < _MOST_QUEUED // 2:
+                        if self._paused and len(self._queue) < _MAX_QUEUED // 2:
                             self._resume()
                         yield ("stderr", data) if name == "stderr" else ("stdout", data)
                     if self._ended and not self._open:
                         break
                     await self._next()
-            while self.goes_on and not self._command.pidfile.exists():
+            while self.runs_detached and not self._command.pidfile.exists():
                 await first_result(self._next(), asyncio.sleep(_START_POLL_INTERVAL))
             if self._followed:
-                if not self.goes_on:
+                if not self.runs_detached:
                     await self._end()
                     if self._not_started():
                         raise Invalid(self._head.decode(errors="replace").strip())
@@ -210,12 +210,12 @@ class Exec:
                 await self._end()
             yield "exit", str(self.code()).encode()
         finally:
-            if not self.goes_on:
+            if not self.runs_detached:
                 self.kill()
                 self.close()
 
     @property
-    def goes_on(self) -> bool:
+    def runs_detached(self) -> bool:
         """Whether the command was detached and is still running."""
         return self._detached and not self._ended
 

@@ -55,7 +55,7 @@ from pyswarm.validation.signals import signal_number
 
 log = logging.getLogger(__name__)
 
-MOST_PROBE_OUTPUT = 4096
+MAX_PROBE_OUTPUT = 4096
 _ATTACH_TIMEOUT = 30.0
 """Seconds that a client waits for a container to be created."""
 
@@ -94,7 +94,7 @@ class Conmon:
         self._sockets = paths.run / "attach"
         self._containers: dict[str, Container] = {}
         self._slots = asyncio.Semaphore(parallel or 2 * (os.cpu_count() or 2))
-        self._making = 0
+        self._creating = 0
         self._serial = 0
         self._detached = Background()
         """Detached commands that are still running."""
@@ -121,7 +121,7 @@ class Conmon:
         task_id = launch.task.id
         existing = self._find(task_id)
         if existing is not None:
-            await existing.settle()
+            await existing.wait_for_creation()
             if existing.pid and not self._never_ran(existing):
                 if runc_shortcuts.exec_fifo(self._runtimes.root, task_id).exists():
                     tmpfs_modes.apply(existing.pid, launch.mounts)
@@ -137,19 +137,19 @@ class Conmon:
             host=replace(self._host, recursive_read_only=deep),
             devices=host.devices(device_paths(launch)),
         )
-        if cdi.wants(launch.task):
+        if cdi.wants_devices(launch.task):
             cdi.inject(bundle.config, cdi.chosen(launch.task, cdi.read()), host.device)
         for warning in bundle.warnings:
             log.warning("task %s: %s", task_id, warning)
         async with self._slots:
-            self._making += 1
+            self._creating += 1
             try:
                 return await self._make(launch, bundle, runtime)
             except BaseException:
                 await self._discard(task_id)
                 raise
             finally:
-                self._making -= 1
+                self._creating -= 1
 
     async def _make(self, launch: Launch, bundle: Bundle, runtime: str) -> int:
         task_id, spec = launch.task.id, launch.task.spec.container
@@ -214,7 +214,7 @@ class Conmon:
 
         Does nothing if the container is running or has exited.
         """
-        container = self._need(task_id)
+        container = self._require(task_id)
         if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
             return
         code, output = await self._runtimes.run(container.record.runtime, "start", task_id)
@@ -229,7 +229,7 @@ class Conmon:
 
         Raises NotFound if the container is not running.
         """
-        self._need(task_id).send_signal(signal_number(signal))
+        self._require(task_id).send_signal(signal_number(signal))
 
     def kill_command(self, task: Task) -> list[str]:
         """Return a command line with which another process, such as the fencing watchdog, can kill the task's
@@ -241,7 +241,7 @@ class Conmon:
 
     async def pause(self, task_id: str, paused: bool) -> None:
         """Pause or unpause all processes of a running container."""
-        container = self._need_running(task_id)
+        container = self._require_running(task_id)
         code, output = await self._runtimes.run(
             container.record.runtime, "pause" if paused else "resume", task_id
         )
@@ -251,7 +251,7 @@ class Conmon:
 
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
-        container = self._need_running(task.id)
+        container = self._require_running(task.id)
         place = container.bundle / "resources.json"
         place.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
         try:
@@ -267,7 +267,7 @@ class Conmon:
 
     def processes(self, task_id: str) -> Sequence[int]:
         """Return the host pids of the container's processes. Raises NotFound if it is not running."""
-        return self._need_running(task_id).processes()
+        return self._require_running(task_id).processes()
 
     # ------------------------------------------------------------------------------------ ends
 
@@ -276,7 +276,7 @@ class Conmon:
 
         Returns immediately if it has already exited.
         """
-        return await asyncio.shield(self._need(task_id).ended)
+        return await asyncio.shield(self._require(task_id).ended)
 
     async def running(self, task_id: str) -> bool:
         """Return whether the init process of the task's container is alive."""
@@ -292,7 +292,7 @@ class Conmon:
         """Return whether a client may be waiting for a response: the container has a client connection or
         serves UDP.
         """
-        container = self._need(task_id)
+        container = self._require(task_id)
         return container.init is not None and connections.clients(container.pid)
 
     async def known(self) -> Sequence[str]:
@@ -314,14 +314,14 @@ class Conmon:
 
     # ------------------------------------------------------------------------------------ adoption
 
-    def _need(self, task_id: str) -> Container:
+    def _require(self, task_id: str) -> Container:
         container = self._find(task_id)
         if container is None or (not container.pid and not container.ended.done()):
             raise NotFound(f"task {task_id} has no container on this node")
         return container
 
-    def _need_running(self, task_id: str) -> Container:
-        container = self._need(task_id)
+    def _require_running(self, task_id: str) -> Container:
+        container = self._require(task_id)
         if container.init is None or container.ended.done():
             raise NotFound(f"the container of task {task_id} is not running")
         return container
@@ -364,7 +364,7 @@ class Conmon:
         if container is None:
             self._remove_files(task_id)
             return
-        await container.settle()
+        await container.wait_for_creation()
         await container.finish()
         if not runc_shortcuts.delete(container, self._runtimes.root):
             await self._thorough_removal(container)
@@ -408,7 +408,7 @@ class Conmon:
 
     def remove_parent(self) -> bool:
         """Remove the parent cgroup if it has no containers left. Used when the node leaves the cluster."""
-        if self._making:
+        if self._creating:
             return False
         parent = self._paths.cgroup_parent
         if self.uses_systemd:
@@ -426,7 +426,7 @@ class Conmon:
         """
         if not request.argv:
             raise Invalid("exec: there is no command to run")
-        container = self._need_running(task_id)
+        container = self._require_running(task_id)
         process = self._exec_process(container, request)
         return self._events(container, process, request, stdin)
 
@@ -443,7 +443,7 @@ class Conmon:
                     yield event
             finally:
                 await events.aclose()
-                if running.goes_on:
+                if running.runs_detached:
                     self._detached.start(running.finish(), f"exec in {container.task_id}")
 
     async def attach(
@@ -462,13 +462,13 @@ class Conmon:
         holds = container.record.stdin_once and not stdin
         joined = attach.Attachment(stream, container.bundle, code, terminal=terminal, holds_input=holds)
         container.attached.set()
-        return self._joined(task_id, joined, inputs)
+        return self._attached_events(task_id, joined, inputs)
 
     def resize(self, task_id: str, rows: int, cols: int) -> None:
         """Resize the container's terminal. Raises NotFound if it is not running."""
-        attach.resize(self._need_running(task_id).bundle, rows, cols)
+        attach.resize(self._require_running(task_id).bundle, rows, cols)
 
-    async def _joined(
+    async def _attached_events(
         self, task_id: str, joined: attach.Attachment, inputs: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
         events = joined.events(inputs)
@@ -477,7 +477,7 @@ class Conmon:
                 yield event
         finally:
             await events.aclose()
-            if joined.stays:
+            if joined.stays_open:
                 self._detached.start(joined.idle(), f"detached from {task_id}")
 
     async def _attachable(self, task_id: str) -> tuple[Container, socket.socket]:
@@ -496,17 +496,17 @@ class Conmon:
 
     async def attached(self, task_id: str) -> None:
         """Wait until a client is or has been attached to the container."""
-        await self._need(task_id).attached.wait()
+        await self._require(task_id).attached.wait()
 
     async def probe(self, task_id: str, argv: Sequence[str], timeout: float) -> tuple[int, str]:
         """Run one health check in the container, and return its exit code (124 on timeout) and at most 4 KiB
         of output.
         """
-        container = self._need_running(task_id)
+        container = self._require_running(task_id)
         process = self._exec_process(container, ExecRequest(argv=tuple(argv)))
         with self._command(container, process) as command:
             running = Exec(command, terminal=False, stdin=False)
-            code, output = await running.output(MOST_PROBE_OUTPUT, timeout)
+            code, output = await running.output(MAX_PROBE_OUTPUT, timeout)
         return code, output.decode(errors="replace")
 
     @contextmanager
@@ -535,7 +535,7 @@ class Conmon:
 
         Network counters cover the container's own interfaces except loopback, and are 0 with host networking.
         """
-        container = self._need(task_id)
+        container = self._require(task_id)
         used = cgroups.usage(self.layout, container.record.cgroup)
         if used is None:
             raise NotFound(f"the container of task {task_id} has no cgroup")

@@ -104,7 +104,7 @@ def alive(descriptor: int) -> bool:
     return not poll.poll(0)
 
 
-async def ends(descriptor: int, timeout: float) -> bool:
+async def exits_within(descriptor: int, timeout: float) -> bool:
     """Return whether the process of a pidfd exits within `timeout` seconds."""
     try:
         async with asyncio.timeout(timeout):

@@ -1,4 +1,4 @@
-"""Converts seccomp profiles from the format of Docker and containers-common to the OCI format. Pure.
+"""Converts seccomp profiles from the format of Docker and containers-common to the OCI format. Does no I/O.
 
 Docker's format is a superset of the OCI one: it has an `archMap` instead of `architectures`, and rules with `includes`
 and `excludes` by architecture, capability and kernel version. `Profiles` caches the JSON text for each set of

@@ -16,10 +16,10 @@ from pyswarm.images.dockerfiles import bases
 from pyswarm.images.dockerignore import DOCKERFILES
 from pyswarm.images.references import parse
 
-_LARGEST_DOCKERFILE = 1024 * 1024
+_MAX_DOCKERFILE_SIZE = 1024 * 1024
 
 
-def named_by(request: BuildImage, context: Path) -> list[str]:
+def referenced_images(request: BuildImage, context: Path) -> list[str]:
     """Return the names of the images and stages that a build reads. `context` is its archive. Blocking."""
     named = [place.removeprefix("docker-image://") for place in request.additional_contexts.values()]
     with suppress(Invalid, OSError, tarfile.TarError, RecursionError):  # the build itself reports these
@@ -32,7 +32,7 @@ def _dockerfile(context: Path, name: str) -> str:
         for each in (name,) if name else DOCKERFILES:
             with suppress(KeyError):
                 if file := archive.extractfile(posixpath.normpath(each)):
-                    return file.read(_LARGEST_DOCKERFILE).decode(errors="replace")
+                    return file.read(_MAX_DOCKERFILE_SIZE).decode(errors="replace")
     return ""
 
 

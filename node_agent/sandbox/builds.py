@@ -38,7 +38,7 @@ sandboxed build of any user.
 """
 _COPIED = "copied.json"
 """A file next to each sandbox, which lists the node's images that the sandbox has a copy of."""
-_LONGEST_TEXT = 64 * 1024
+_MAX_TEXT = 64 * 1024
 _ENVIRONMENT = {
     "PATH": "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin",
     "HOME": "/root",
@@ -94,7 +94,9 @@ class SandboxedBuilds:
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
         """Save the node's images that the build needs and the sandbox lacks, for it to load. Returns their ids."""
         work, known = directory / "work", bases.copied(directory / _COPIED)
-        needed = bases.local(self._images, await asyncio.to_thread(bases.named_by, request, work / CONTEXT))
+        needed = bases.local(
+            self._images, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
+        )
         if missing := [name for name, id in needed.items() if known.get(name) != id]:
             await self._images.save(missing, work / BASES)
             os.chown(work / BASES, jail.FIRST_ID, jail.FIRST_ID)
@@ -153,7 +155,7 @@ class SandboxedBuilds:
                 *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
                 *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),
             )
-            if not (error := await _execute(command, job, exchange.say)):
+            if not (error := await _execute(command, job, exchange.progress)):
                 return copied
             if self._cgroups.ran_out_of_memory(build_id):
                 error += (
@@ -182,8 +184,8 @@ async def _execute(command: Sequence[str], job: str, say: Callable[[str], None])
 
 async def _lines(stream: asyncio.StreamReader, take: Callable[[str], None]) -> None:
     rest = b""
-    while chunk := await stream.read(_LONGEST_TEXT):
-        *lines, rest = (rest[-_LONGEST_TEXT:] + chunk).split(b"\n")
+    while chunk := await stream.read(_MAX_TEXT):
+        *lines, rest = (rest[-_MAX_TEXT:] + chunk).split(b"\n")
         for line in lines:
             take(line.decode(errors="replace"))
 

@@ -25,7 +25,7 @@ IDS = 1 << 24
 """The number of ids mapped into the sandbox. Images may contain files whose owners have ids far above 65535."""
 STORE, WORK = Path("/store"), Path("/work")
 _CODE = Path(__file__).resolve().parents[2]
-_SHOWN = (
+_VISIBLE_PATHS = (
     *("/usr", "/bin", "/sbin", "/lib", "/lib64"),
     *("/etc/ld.so.cache", "/etc/alternatives", "/etc/ssl/certs", "/etc/containers/policy.json"),
     *(sys.base_prefix, sys.prefix, str(_CODE / "node_agent"), str(_CODE / "pyswarm")),
@@ -51,7 +51,7 @@ def _change_root(directory: Path, files: Path) -> None:
         mounts.mount(
             "tmpfs", root / name, "tmpfs", MS_NOSUID | MS_NODEV, f"size=256m,uid={FIRST_ID},gid={FIRST_ID}"
         )
-    for path in (Path(each) for each in _SHOWN if Path(each).exists()):
+    for path in (Path(each) for each in _VISIBLE_PATHS if Path(each).exists()):
         _bind(path, root / path.relative_to("/"), MS_RDONLY | MS_NODEV)
     for name in ("hosts", "resolv.conf"):
         (root / "etc" / name).write_bytes((files / name).read_bytes())

@@ -13,7 +13,7 @@ from typing import IO
 from node_agent.images.archive import INDEX
 from pyswarm.errors import Invalid
 
-_LARGEST_INDEX, _LARGEST_CONFIG = 1024 * 1024, 4 * 1024 * 1024
+_MAX_INDEX_SIZE, _MAX_CONFIG_SIZE = 1024 * 1024, 4 * 1024 * 1024
 _MARK = "pyswarm: built in a sandbox"
 
 
@@ -30,7 +30,7 @@ def copy_image(source: Path, target: Path) -> None:
             tarfile.open(fileobj=file, mode="r:") as given,
             tarfile.open(target, "w") as clean,
         ):
-            (image,) = json.loads(_member(given, INDEX).read(_LARGEST_INDEX))
+            (image,) = json.loads(_member(given, INDEX).read(_MAX_INDEX_SIZE))
             wanted = [image["Config"], *(image["Layers"] or ())]
             names = {name: f"file{number}" for number, name in enumerate(dict.fromkeys(wanted))}
             for name, new in names.items():
@@ -55,7 +55,7 @@ def _marked(file: IO[bytes]) -> IO[bytes]:
 
     buildah uses any image of the store as a cached step if its history matches. Without the entry, an administrator's
     build of the same steps would get the sandbox's result."""
-    given = json.loads(file.read(_LARGEST_CONFIG))
+    given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case
     if history := given.get("history"):
         config["history"] = [

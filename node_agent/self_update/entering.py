@@ -33,7 +33,7 @@ class Agent:
     def state(self) -> str:
         return self.command[-1]
 
-    def seen(self, path: str) -> Path:
+    def host_path(self, path: str) -> Path:
         """Return the path through which this container can access `path` in the agent's mount namespace."""
         return Path(f"/proc/{self.pid}/root") / path.lstrip("/")
 
@@ -43,12 +43,12 @@ def agent_of(process: int) -> Agent:
     its arguments name directories of the agent."""
     while process > 1:
         process = int(Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[1])
-        if found := _agent_named_by(process):
+        if found := _agent_of_monitor(process):
             return found
     raise SystemExit("cannot find the agent that started this container")
 
 
-def _agent_named_by(monitor: int) -> Agent | None:
+def _agent_of_monitor(monitor: int) -> Agent | None:
     for word in _proc_strings(monitor, "cmdline"):
         for place in Path(word).parents if word.startswith("/") else ():
             if pid := holder(Path(f"/proc/{monitor}/root") / str(place).lstrip("/") / "agent.lock"):
@@ -65,12 +65,12 @@ def _proc_strings(pid: int, name: str) -> Sequence[str]:
 
 def main() -> None:
     agent = agent_of(os.getpid())
-    directory = agent.seen(f"{agent.state}/program")
+    directory = agent.host_path(f"{agent.state}/program")
     installer = partial(installer_command, agent.command[0], Path(agent.state) / "program")
     if sys.argv[1] == "check":
         _write_job(agent, directory)
         raise SystemExit(_run(agent, [*installer(systemd=False), "check"]))
-    if agent.seen("/run/systemd/system").is_dir():
+    if agent.host_path("/run/systemd/system").is_dir():
         # Wait until systemd has started the unit: systemd-run itself is killed when this container exits.
         raise SystemExit(_run(agent, installer(systemd=True)))
     _join_groups(agent)
@@ -114,7 +114,7 @@ def _join_groups(agent: Agent) -> None:
     for line in _groups(agent.pid):
         _, names, path = line.split(":", 2)
         for name in (names.removeprefix("name="),) if names else ("", "unified"):
-            group = agent.seen("/sys/fs/cgroup") / name / path.lstrip("/")
+            group = agent.host_path("/sys/fs/cgroup") / name / path.lstrip("/")
             # Never create the file: with cgroup v1, the hierarchies' parent is an ordinary directory.
             with contextlib.suppress(OSError), (group / "cgroup.procs").open("r+") as file:
                 file.write(str(os.getpid()))

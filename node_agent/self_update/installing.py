@@ -23,7 +23,7 @@ from pyswarm.host import startup
 from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
 
-PATIENCE = 180.0
+RECONNECT_TIMEOUT = 180.0
 """Seconds within which the upgraded agent must reconnect to a manager. The upgrade must be confirmed within
 twice this time.
 """
@@ -57,8 +57,9 @@ class Job:
     """The node's state directory."""
     run: str
     packages: tuple[str, ...]
-    """The uploaded package files. This machine installs the ones that match its system (see `packing.fitting`)."""
-    patience: float = PATIENCE
+    """The uploaded package files. This machine installs the ones that match its system (see
+    `packing.matching_packages`)."""
+    patience: float = RECONNECT_TIMEOUT
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +106,7 @@ def perform(directory: Path) -> None:
     job, here = read_job(directory), packing.installed()
     note(directory, "installing")
     try:
-        packages = packing.fitting(job.packages, here)
+        packages = packing.matching_packages(job.packages, here)
         check(packages)
         previous = _pack_previous(here, packages, directory)
     except (Failure, packing.Unpackable) as error:
@@ -216,10 +217,10 @@ def _run(*command: str) -> None:
         raise Failure("\n".join(lines[-4:]) or f"{command[0]} exited with code {done.returncode}")
 
 
-def _checked(directory: Path) -> str | None:
+def _package_problem(directory: Path) -> str | None:
     """Return the reason why the upgrade job's packages cannot be installed, or None if they can."""
     try:
-        check(packing.fitting(read_job(directory).packages, packing.installed()))
+        check(packing.matching_packages(read_job(directory).packages, packing.installed()))
     except (Failure, packing.Unpackable) as error:
         return str(error)
     return None
@@ -228,7 +229,7 @@ def _checked(directory: Path) -> str | None:
 def main() -> None:
     directory = Path(sys.argv[1])
     if sys.argv[2:] == ["check"]:
-        raise SystemExit(_checked(directory))
+        raise SystemExit(_package_problem(directory))
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if hold(directory / "lock") is None:
         return  # another installer is running

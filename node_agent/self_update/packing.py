@@ -86,7 +86,7 @@ def _fields(text: str, between: str) -> dict[str, str]:
     return {name: value for name, _, value in found}
 
 
-def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
+def matching_packages(files: Sequence[str], here: Installed) -> Sequence[str]:
     """Select, by file name, the packages that can replace an installation: the Debian package for its system,
     or the wheels. Raises Unpackable if none can.
     """
@@ -133,7 +133,7 @@ def _deb(directory: Path) -> Path:
             if path in folders:  # even if it is a link now, like /bin with a merged /usr
                 (tree / path.relative_to("/")).mkdir(exist_ok=True)
             else:
-                _take(path, tree / path.relative_to("/"))
+                _copy_entry(path, tree / path.relative_to("/"))
         control = tree / "DEBIAN"
         control.mkdir()
         (control / "control").write_text("\n".join(kept) + "\n")
@@ -144,7 +144,7 @@ def _deb(directory: Path) -> Path:
     return target
 
 
-def _take(path: Path, to: Path) -> None:
+def _copy_entry(path: Path, to: Path) -> None:
     if path.is_symlink():
         to.symlink_to(path.readlink())
     elif path.is_dir():
@@ -212,7 +212,7 @@ def tags(found: metadata.Distribution) -> Sequence[str]:
 def repack(found: metadata.Distribution, directory: Path) -> Path:
     """Build a wheel of the files that pip recorded for a distribution. Raises Unpackable."""
     base = Path(str(found.locate_file("")))
-    names = [str(path) for path in found.files or () if _own(path)]
+    names = [str(path) for path in found.files or () if _is_from_wheel(path)]
     info = next((top for name in names if (top := name.partition("/")[0]).endswith(".dist-info")), "")
     if not info or not tags(found):
         raise Unpackable(
@@ -241,7 +241,7 @@ def _write_wheel(directory: Path, info: str, tag: str, files: Mapping[str, Path]
     return target
 
 
-def _own(path: metadata.PackagePath) -> bool:
+def _is_from_wheel(path: metadata.PackagePath) -> bool:
     """Return whether a file came from the wheel, unlike scripts that pip generated and compiled bytecode."""
     return ".." not in path.parts and "__pycache__" not in path.parts and path.name not in _PIPS
 

@@ -19,7 +19,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.status.standalone import is_standalone
 
-MARK = "/.dockerenv"
+DOCKERENV = "/.dockerenv"
 """An empty file by which programs detect that they run in a container. It is not listed as a change."""
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
@@ -68,10 +68,10 @@ class Layers:
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
         if is_standalone(task):
-            self._sign(task, base, image_id)
+            self._write_metadata(task, base, image_id)
         return merged
 
-    def _sign(self, task: Task, base: Path, image_id: str) -> None:
+    def _write_metadata(self, task: Task, base: Path, image_id: str) -> None:
         new = not (base / _IMAGE).exists()
         if task.id == task.layer:
             if new:
@@ -93,7 +93,7 @@ class Layers:
         upper = Path(base) / "upper"
         # The container may have replaced the file; mknod does not follow a symlink.
         with suppress(FileExistsError):
-            os.mknod(f"{upper}{MARK}", stat.S_IFREG | 0o755)
+            os.mknod(f"{upper}{DOCKERENV}", stat.S_IFREG | 0o755)
         os.chown(upper, root.st_uid, root.st_gid)
         upper.chmod(stat.S_IMODE(root.st_mode))
 
@@ -120,7 +120,7 @@ class Layers:
         markers = (self._paths.state / "tasks").glob(f"*/{_UNUSED}")
         return {marker.parent.name: marker.stat().st_mtime for marker in markers}
 
-    def gone(self, keep: Collection[str], before: float) -> list[str]:
+    def strays(self, keep: Collection[str], before: float) -> list[str]:
         """Return the never-started containers that are not in `keep` and whose writable layer was created
         earlier than `before`.
         """

@@ -49,7 +49,7 @@ class TaskFiles:
             if target.startswith(_SECRETS + "/"):
                 _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, where)
             else:
-                made.append(self._single(task, f"s{number}", target, content, reference, where))
+                made.append(self._write_file(task, f"s{number}", target, content, reference, where))
         if shared.exists():
             made.append(_bound(shared, _SECRETS))
         for number, reference in enumerate(spec.configs):
@@ -61,10 +61,10 @@ class TaskFiles:
                 )
             content = render_payload(config, task, self._node, secrets, configs)
             target = _file_target(where, reference, config.spec.name, "/")
-            made.append(self._single(task, f"c{number}", target, content, reference, where))
+            made.append(self._write_file(task, f"c{number}", target, content, reference, where))
         return made
 
-    def _single(
+    def _write_file(
         self, task: Task, name: str, target: str, content: bytes, reference: FileReference, where: str
     ) -> BindMount:
         path = self._paths.task_run(task.id) / "files" / name

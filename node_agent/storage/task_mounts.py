@@ -46,7 +46,7 @@ _FILES = _SETTINGS | {
 
 
 @dataclass(slots=True)
-class _Work:
+class _MountPlan:
     """The inputs and results of preparing one task's mounts."""
 
     task: Task
@@ -86,7 +86,7 @@ class TaskMounts:
     ) -> list[BindMount]:
         """Prepare and return the task's mounts, except secrets and configs. `lower` is the image's root, and `volumes`
         are the cluster's volume objects."""
-        work = _Work(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
+        work = _MountPlan(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
         if _touches_devices(work):
             await asyncio.to_thread(self._volume_mounts, work)
         else:
@@ -103,12 +103,12 @@ class TaskMounts:
 
         Like `make`, it creates missing source directories where the mount asks for that.
         """
-        work = _Work(task, image, lower, {})
+        work = _MountPlan(task, image, lower, {})
         for number, mount in enumerate(task.spec.container.mounts):
             if mount.type == "bind":
                 self._numbered_mount(work, number, mount)
 
-    def _numbered_mount(self, work: _Work, number: int, mount: Mount) -> BindMount:
+    def _numbered_mount(self, work: _MountPlan, number: int, mount: Mount) -> BindMount:
         """Prepare one mount. An error identifies the mount by its index, such as `mounts[2]`."""
         where = f"mounts[{number}]"
         target = _target(where, mount.target)
@@ -120,7 +120,7 @@ class TaskMounts:
             text = str(error)
             raise type(error)(text if text.startswith(where) else f"{where}: {text}") from error
 
-    def _volume_mounts(self, work: _Work) -> None:
+    def _volume_mounts(self, work: _MountPlan) -> None:
         for number, mount in enumerate(work.task.spec.container.mounts):
             work.mounts.append(self._numbered_mount(work, number, mount))
         taken = {mount.target for mount in work.mounts}
@@ -130,9 +130,9 @@ class TaskMounts:
                 work.mounts.append(self._volume(work, Mount(target=clean), clean))
         if work.used:
             self._uses.note(work.owner, work.used)
-            self._copies.taken(work.written, work.task)
+            self._copies.record_acquired(work.written, work.task)
 
-    def _mount(self, work: _Work, mount: Mount, target: str) -> BindMount:
+    def _mount(self, work: _MountPlan, mount: Mount, target: str) -> BindMount:
         if mount.type == "bind":
             return self._bind(work, mount, target)
         if mount.type == "volume":
@@ -141,7 +141,7 @@ class TaskMounts:
             return self._tmpfs(mount, target)
         raise Invalid(f"mount type {mount.type!r} is not supported: use bind, volume, tmpfs or image")
 
-    def _bind(self, work: _Work, mount: Mount, target: str) -> BindMount:
+    def _bind(self, work: _MountPlan, mount: Mount, target: str) -> BindMount:
         source = Path(mount.source)
         if not source.is_absolute() or ".." in source.parts:
             raise Invalid(f"bind source must be an absolute path without `..`: {mount.source!r}")
@@ -149,7 +149,7 @@ class TaskMounts:
             raise Invalid(f"invalid propagation mode {mount.bind_propagation!r}")
         if mount.source in docker_socket.PATHS:
             source = self._engine_socket(source)
-        elif (own := self._in_place_of_dockers(source)) is not None:
+        elif (own := self._map_docker_path(source)) is not None:
             source = own
         elif not source.exists():
             if not mount.bind_create_host_path or _meant_as_file(source, target, work.lower):
@@ -181,7 +181,7 @@ class TaskMounts:
             f"{docker_socket.NODE_LABEL}=true"
         )
 
-    def _in_place_of_dockers(self, asked: Path) -> Path | None:
+    def _map_docker_path(self, asked: Path) -> Path | None:
         """Map a missing path below /var/lib/docker to the agent's equivalent, or return None if there is none.
 
         Both directories store volumes in the same layout, and tools such as Portainer's agent mount Docker's path."""
@@ -204,9 +204,9 @@ class TaskMounts:
             options.append("ro")
         return BindMount(source="tmpfs", target=target, type="tmpfs", options=tuple(options))
 
-    def _volume(self, work: _Work, mount: Mount, target: str) -> BindMount:
+    def _volume(self, work: _MountPlan, mount: Mount, target: str) -> BindMount:
         if mount.source:
-            wanted, counts = self._wanted(work, mount)
+            wanted, counts = self._volume_to_create(work, mount)
             volume = self._volumes.create(wanted, change=counts)
         else:
             volume = self._volumes.create(self._anonymous(work, mount, target))
@@ -223,7 +223,7 @@ class TaskMounts:
         options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
         return BindMount(source=str(data), target=target, options=options)
 
-    def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
+    def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
         """Return the volume to create for a mount, and whether its options replace those of an existing
         volume on this node.
 
@@ -242,7 +242,7 @@ class TaskMounts:
         wanted = LocalVolume(name=name, options=options, labels=dict(mount.volume_labels), created=now)
         return wanted, bool(options)
 
-    def _anonymous(self, work: _Work, mount: Mount, target: str) -> LocalVolume:
+    def _anonymous(self, work: _MountPlan, mount: Mount, target: str) -> LocalVolume:
         return LocalVolume(
             name=hashlib.sha256(f"{work.owner} {target}".encode()).hexdigest(),
             options=dict(mount.volume_driver.options) if mount.volume_driver else {},
@@ -264,7 +264,7 @@ class TaskMounts:
                 f"volume {name}: cannot copy the image's {target}: {error.strerror} ({error.filename})"
             ) from error
 
-    def _subpaths(self, work: _Work) -> None:
+    def _subpaths(self, work: _MountPlan) -> None:
         """For each mount with a `subpath` of a volume or image, bind that subpath to a directory of the
         agent, which the container then mounts.
 
@@ -295,7 +295,7 @@ class TaskMounts:
         return shared_memory(place)
 
 
-def _touches_devices(work: _Work) -> bool:
+def _touches_devices(work: _MountPlan) -> bool:
     """Return whether mounting may block because a volume has driver options, such as an NFS volume."""
     drivers = [mount.volume_driver for mount in work.task.spec.container.mounts]
     return any(driver and driver.options for driver in drivers) or any(

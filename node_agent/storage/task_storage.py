@@ -27,7 +27,7 @@ from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 
-_STRAY = 3600.0
+_MIN_STRAY_AGE = 3600.0
 """Minimum age, in seconds, for deleting the files of a removed container that was never started."""
 
 
@@ -129,8 +129,8 @@ class Storage:
     async def forget_strays(self, known: Collection[str]) -> None:
         """Delete the files of never-started containers that are not in `known`. Recent ones are kept, because they may
         have been created after the caller built its list."""
-        old = self._clock.now() - _STRAY
-        await self.forget_unused(self._layers.gone(known, old))
+        old = self._clock.now() - _MIN_STRAY_AGE
+        await self.forget_unused(self._layers.strays(known, old))
 
     def _check_run(self) -> None:
         if not self._verified:
@@ -149,18 +149,18 @@ class Storage:
         if owner != task_id or keep_layer:
             # The container keeps its volumes, but external ones can be unmounted while it is not running.
             if last:
-                self._let_go(owner, self.uses.names_of(owner), True)
+                self._release_volumes(owner, self.uses.names_of(owner), True)
             return
         used = self.uses.names_of(task_id)
         self._layers.remove(task_id)
         (self._paths.task_state(task_id) / "volumes").unlink(missing_ok=True)
-        self._let_go(task_id, used, False)
+        self._release_volumes(task_id, used, False)
 
-    def _let_go(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
+    def _release_volumes(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
         """Remove the task's anonymous volumes, and unmount external volumes that no other task uses."""
         if not used:
             return
-        self.copies.let_go(used, task_id)
+        self.copies.record_released(used, task_id)
         others = {name for name, users in self.uses.by_volume().items() if set(users) != {task_id}}
         for name in used:
             with suppress(NotFound):

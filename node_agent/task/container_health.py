@@ -56,7 +56,7 @@ class ContainerHealth:
         Checks are suspended while the event `moving` is not set, which means that the container is paused.
         `show` is called with each result.
         """
-        health = self._so_far(status)
+        health = self._resumed_health(status)
         while forever or health.state != "unhealthy":
             await asyncio.sleep(max(0.0, lifecycle.next_probe(policy, health) - self._clock.monotonic()))
             await moving.wait()
@@ -77,7 +77,7 @@ class ContainerHealth:
             show(policy, health)
         return lifecycle.unhealthy_error(health)
 
-    def _so_far(self, status: TaskStatus) -> Health:
+    def _resumed_health(self, status: TaskStatus) -> Health:
         """Return the health state to resume from. It uses monotonic time, so a clock change cannot delay a probe."""
         now = self._clock.monotonic()
         age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0

@@ -35,7 +35,7 @@ class Containers:
     """The containers on this node."""
 
     def __init__(self, reach: ContainerFiles, worker: Worker, runtime: Conmon, images: Images) -> None:
-        self._reach = reach
+        self._container_files = reach
         self._worker = worker
         self._runtime = runtime
         self._images = images
@@ -116,7 +116,7 @@ class Containers:
 
     async def commit(self, asked: Target, image: node_commands.Commit) -> str:
         """Create an image from the container and return its id. With `pause`, the container is paused meanwhile."""
-        async with self._reach.files(asked) as place:
+        async with self._container_files.files(asked) as place:
             made = Commit(
                 upper=place.upper,
                 mounted=place.mounted,
@@ -126,11 +126,11 @@ class Containers:
                 comment=image.comment,
                 instructions=image.instructions,
             )
-            async with self._still(place.task if image.pause else ""):
+            async with self._while_paused(place.task if image.pause else ""):
                 return await self._images.commit(place.image_id, made)
 
     @asynccontextmanager
-    async def _still(self, task: str) -> AsyncGenerator[None]:
+    async def _while_paused(self, task: str) -> AsyncGenerator[None]:
         """Pause a task for the duration of the block. A task that was already paused stays paused."""
         frozen = bool(task)
         try:
@@ -147,7 +147,7 @@ class Containers:
 
     async def changes(self, asked: Target) -> Sequence[Mapping[str, Any]]:
         """Return the paths that differ from the image, as Docker's `Path` and `Kind`. Mounts are left out."""
-        async with self._reach.files(asked) as place:
+        async with self._container_files.files(asked) as place:
             image = await self._images.ensure(f"sha256:{place.image_id}", "never", "")
             lower = await self._images.mount(image)
             found = await asyncio.to_thread(lambda: list(differences(place.upper, lower, place.mounted)))

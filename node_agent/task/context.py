@@ -47,7 +47,7 @@ class WorkerOptions:
     """Interval for correcting drift in the kernel's network tables and for unmounting unused images."""
     attach_timeout: float = 60.0
     """How long the start of a container with `attach_first` waits for a client to attach."""
-    lack_pause: float = 1.0
+    resource_retry_delay: float = 1.0
     """Delay before retrying a step that failed for lack of file descriptors, processes or space."""
     hook_timeout: float = 300.0
     """Time limit for one lifecycle hook."""
@@ -78,7 +78,7 @@ class Dependencies:
         update(self.configs, {each.id: each for each in assignments.configs}, assignments.removed_configs)
         update(self.volumes, {each.id: each for each in assignments.volumes}, assignments.removed_volumes)
 
-    def whole(self) -> Assignments:
+    def as_assignments(self) -> Assignments:
         """Return the dependencies as a complete set of assignments, without tasks."""
         return Assignments(
             secrets=tuple(self.secrets.values()),

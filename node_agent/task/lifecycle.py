@@ -20,7 +20,7 @@ Container = Literal["absent", "present", "started", "ended"]
 """`present`: created, but not known to have started. `started`: running. `ended`: exited, but not yet deleted."""
 
 
-MADE_AHEAD = 30.0
+CREATE_AHEAD = 30.0
 """A task that is waiting to start gets its container created this many seconds in advance. A created
 container uses a few MiB.
 """
@@ -47,7 +47,7 @@ class Step(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Stopping:
+class StopOverrides:
     """A user's overrides for the stop signal and grace period in a container's spec."""
 
     signal: str = ""
@@ -90,7 +90,7 @@ def starts_soon(task: Task, now: float) -> bool:
     it waits for other services, which may take indefinitely. Tasks with per-replica volumes are excluded,
     because the predecessor still uses the volumes.
     """
-    return not task.waiting_for and not task.slot_volumes and task.not_before - now < MADE_AHEAD
+    return not task.waiting_for and not task.slot_volumes and task.not_before - now < CREATE_AHEAD
 
 
 def advance(status: TaskStatus, change: TaskStatus) -> TaskStatus:

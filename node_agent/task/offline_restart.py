@@ -13,7 +13,7 @@ from pyswarm.concurrency import within
 from pyswarm.objects import Task, TaskState
 from pyswarm.status import restarts
 
-SHORTEST_WAIT = 5.0
+MIN_WAIT = 5.0
 """Minimum seconds to wait for the managers before restarting a container locally, even if the restart delay
 is shorter. It is longer than a leader election and an agent's first registration take.
 """
@@ -61,6 +61,6 @@ class ManagerLink:
         Returns False as soon as a manager answers, or if the task may have failed over to another node.
         """
         contact = self._contact
-        if await self._heartbeat() or await within(max(delay, SHORTEST_WAIT), contact.wait()):
+        if await self._heartbeat() or await within(max(delay, MIN_WAIT), contact.wait()):
             return False
         return not self._fenced(task_id)

@@ -40,7 +40,7 @@ async def run(context: NodeContext, successor: Task, report: Callable[[Preflight
 
 async def _check(context: NodeContext, successor: Task) -> Reason | None:
     preparation = Preparation(context)
-    task, _ = preparation.asked(successor)
+    task, _ = preparation.expanded_task(successor)
     spec = task.spec.container
     try:
         image = await context.images.ensure(spec.image, task.spec.pull_policy, task.spec.registry_auth)

@@ -18,7 +18,7 @@ from pyswarm.specs import ContainerSpec, GenericResource
 from pyswarm.status.standalone import is_standalone
 from pyswarm.validation.templating import expand_container
 
-JOINING = ("service:", "container:")
+SHARED_MODES = ("service:", "container:")
 """Prefixes of the modes that share another container's namespace."""
 
 
@@ -31,7 +31,7 @@ class Preparation:
         self.network_owner: RunningTask | None = None
         """The task whose network namespace this task shares."""
 
-    def asked(self, task: Task) -> tuple[Task, Sequence[str]]:
+    def expanded_task(self, task: Task) -> tuple[Task, Sequence[str]]:
         """Return the task with its templates expanded and its links resolved, and the links' environment variables.
 
         Raises Invalid for settings that this agent does not support."""
@@ -49,7 +49,7 @@ class Preparation:
 
         This applies only on the default bridge network, which has no DNS names for containers. On other networks the
         DNS resolver handles links."""
-        if not task.spec.container.links or not self._on_usual_network(task):
+        if not task.spec.container.links or not self._on_default_network(task):
             return task, ()
         spec, hosts, variables = task.spec.container, list[str](), list[str]()
         for link in spec.links:
@@ -61,11 +61,11 @@ class Preparation:
             task, spec=replace(task.spec, container=replace(spec, hosts=(*spec.hosts, *hosts)))
         ), variables
 
-    def _on_usual_network(self, task: Task) -> bool:
+    def _on_default_network(self, task: Task) -> bool:
         known = self._dependencies.tables.networks
         return all(known[each.network_id].network.spec.name == "bridge" for each in task.networks)
 
-    def begun_on(self, task: Task) -> ContainerSpec:
+    def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
         """Return the container spec, pinned to the image under its writable layer if that exists. The image's tag may
         have moved since the layer was created."""
         spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
@@ -102,14 +102,14 @@ class Preparation:
             rootfs=root,
             mounts=_merge_mounts(mounts, network_mounts, read_only=task.spec.container.read_only),
             netns=context.paths.netns(netns_of) if netns_of else None,
-            hostname=hostname(self._named_like(task), context.node),
+            hostname=hostname(self._hostname_source(task), context.node),
             env=(*generic_resources(task.assigned_generic), *variables),
             cgroup_parent=context.paths.cgroup_parent,
             user=user,
             home=home,
         )
 
-    def _named_like(self, task: Task) -> Task:
+    def _hostname_source(self, task: Task) -> Task:
         """Return the task whose settings determine this container's host name.
 
         A container that shares another task's network namespace takes that task's host name, to match the
@@ -132,18 +132,18 @@ class Preparation:
         """Attach the task to its network. Returns the id of the task whose namespace it uses ("" for the host's), and
         the mounts for hosts, hostname and resolv.conf."""
         mode = task.spec.container.network_mode
-        if mode.startswith(JOINING):
+        if mode.startswith(SHARED_MODES):
             self.network_owner = self._dependencies.owner(mode)
         owner = self.network_owner.task if self.network_owner is not None else task
         mounts = await self._context.network.attach(owner)
         return "" if mode == "host" else owner.id, mounts
 
-    def with_others(self, launch: Launch, spec: ContainerSpec) -> Launch:
+    def with_shared_namespaces(self, launch: Launch, spec: ContainerSpec) -> Launch:
         """Return `launch` with the namespaces that it shares with other containers. They are looked up on each call,
         because those containers may have restarted."""
         joined, shared = dict[str, Path](), list[BindMount]()
         for kind, mode in (("pid", spec.pids_mode), ("ipc", spec.ipc_mode), ("uts", spec.uts_mode)):
-            if mode.startswith(JOINING):
+            if mode.startswith(SHARED_MODES):
                 owner = self._dependencies.owner(mode)
                 joined[kind] = Path(f"/proc/{owner.status.pid}/ns/{kind}")
                 if kind == "ipc":

@@ -13,7 +13,7 @@ from pyswarm.objects import Task
 _LISTENING, _NOT_CONNECTED = "0A", "07"
 """Kernel socket states (include/net/tcp_states.h) of a TCP server and of a UDP server."""
 _LOOPBACK = ("0100007F", "00000000000000000000000001000000")
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.01, 0.25
+_FIRST_PAUSE, _MAX_PAUSE = 0.01, 0.25
 
 
 PUBLISHED_TIMEOUT, EXPOSED_TIMEOUT = 5.0, 1.0
@@ -49,7 +49,7 @@ async def opened(pid: int, readiness: ReadinessProbe) -> None:
         async with asyncio.timeout(readiness.seconds):
             while not listens(pid, readiness.ports):
                 await asyncio.sleep(pause)
-                pause = min(pause * 2, _LONGEST_PAUSE)
+                pause = min(pause * 2, _MAX_PAUSE)
 
 
 def listens(pid: int, ports: Collection[int]) -> bool:

@@ -25,7 +25,7 @@ _T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Remembered:
+class SavedTask:
     """A task as recorded by the previous agent."""
 
     task: Task
@@ -76,67 +76,69 @@ class Records:
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
-        self._home = paths.run / "agent"
-        self._missed: dict[str, bytes] = {}
+        self._directory = paths.run / "agent"
+        self._failed_writes: dict[str, bytes] = {}
         """The data of failed writes, by path."""
 
-    def _keep(self, path: str, data: bytes) -> None:
+    def _write_best_effort(self, path: str, data: bytes) -> None:
         """Write a file on a best-effort basis: a full disk must not prevent tasks from stopping."""
         try:
             _write(path, data)
-            self._missed.pop(path, None)
+            self._failed_writes.pop(path, None)
         except OSError as error:
-            self._missed[path] = data
+            self._failed_writes[path] = data
             _log.warning("cannot write %s, so it would be lost if the agent restarts: %s", path, error)
 
     def catch_up(self) -> None:
         """Retry the writes that failed earlier."""
-        for path, data in list(self._missed.items()):
-            self._keep(path, data)
+        for path, data in list(self._failed_writes.items()):
+            self._write_best_effort(path, data)
 
     def _file(self, task_id: str, kind: str) -> str:
-        return f"{self._home}/{task_id}.{kind}"
+        return f"{self._directory}/{task_id}.{kind}"
 
     def _on_disk(self, task_id: str) -> str:
         return f"{self._paths.task_state(task_id)}/status"
 
     def save_task(self, task: Task) -> None:
         """Save a task, only on the tmpfs because its environment may contain passwords."""
-        self._keep(self._file(task.id, "task"), wire.to_bytes(task))
+        self._write_best_effort(self._file(task.id, "task"), wire.to_bytes(task))
 
     def save_status(self, task_id: str, status: TaskStatus) -> None:
         """Save a status on the tmpfs. STARTING and terminal statuses are also saved on disk."""
         data = wire.to_bytes(status)
-        self._keep(self._file(task_id, "status"), data)
+        self._write_best_effort(self._file(task_id, "status"), data)
         if status.state == TaskState.STARTING or terminal(status.state):
-            self._keep(self._on_disk(task_id), data)
+            self._write_best_effort(self._on_disk(task_id), data)
 
     def save_images(self, task_id: str, image_ids: Sequence[str]) -> None:
         """Save the ids of the images that the task's root and mounts come from."""
-        self._keep(self._file(task_id, "images"), " ".join(image_ids).encode())
+        self._write_best_effort(self._file(task_id, "images"), " ".join(image_ids).encode())
 
     def forget(self, task_id: str) -> None:
         """Delete the task's files on the tmpfs. Those on disk are deleted with the task's directory."""
-        self._missed = {path: data for path, data in self._missed.items() if task_id not in path}
+        self._failed_writes = {
+            path: data for path, data in self._failed_writes.items() if task_id not in path
+        }
         for kind in ("task", "status", "images"):
             Path(self._file(task_id, kind)).unlink(missing_ok=True)
 
-    def load(self) -> Mapping[str, Remembered]:
+    def load(self) -> Mapping[str, SavedTask]:
         """Return all tasks that the previous agent recorded, sorted by id."""
-        found: dict[str, Remembered] = {}
+        found: dict[str, SavedTask] = {}
         with suppress(FileNotFoundError):
-            for path in sorted(self._home.glob("*.task")):
+            for path in sorted(self._directory.glob("*.task")):
                 task = _read(path, Task)
                 if task is not None and task.id == path.stem:
-                    found[task.id] = self._remembered(task)
+                    found[task.id] = self._load_task(task)
         return found
 
-    def _remembered(self, task: Task) -> Remembered:
+    def _load_task(self, task: Task) -> SavedTask:
         image_ids: tuple[str, ...] = ()
         with suppress(FileNotFoundError):
             image_ids = tuple(Path(self._file(task.id, "images")).read_text().split())
         status = _read(Path(self._file(task.id, "status")), TaskStatus)
-        return Remembered(
+        return SavedTask(
             task=task,
             status=status or started_before(task.status, self.status_on_disk(task.id)),
             image_ids=image_ids,
@@ -149,8 +151,8 @@ class Records:
 
     def save_assignment(self, assignment: Assignments) -> None:
         """Save the secrets, configs, volumes, network tables and ports (but no tasks) on the tmpfs."""
-        self._keep(f"{self._home}/assignment", wire.to_bytes(assignment))
+        self._write_best_effort(f"{self._directory}/assignment", wire.to_bytes(assignment))
 
     def load_assignment(self) -> Assignments | None:
         """Return the assignment that `save_assignment` stored."""
-        return _read(self._home / "assignment", Assignments)
+        return _read(self._directory / "assignment", Assignments)

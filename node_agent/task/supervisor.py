@@ -18,8 +18,8 @@ from node_agent.task import hooks, lifecycle, offline_restart
 from node_agent.task import readiness as opening
 from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
-from node_agent.task.lifecycle import Health, HealthPolicy, Step, Stopping
-from node_agent.task.preparation import JOINING, Preparation
+from node_agent.task.lifecycle import Health, HealthPolicy, Step, StopOverrides
+from node_agent.task.preparation import SHARED_MODES, Preparation
 from pyswarm.concurrency import first_result, run_concurrently, unbroken, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
@@ -36,7 +36,7 @@ DEFAULT_GRACE = 10.0
 
 _BUSY_PAUSE = 0.01
 """Initial interval, in seconds, for checking whether a stopping task still has clients."""
-STOP_PER_SPEC = Stopping()
+STOP_PER_SPEC = StopOverrides()
 """The stop options without overrides: the container is stopped as its spec specifies."""
 _SLOW_PULL = 0.3
 """Seconds after which a task that is waiting for its image reports the pull in its status."""
@@ -47,7 +47,7 @@ class _Failed(PyswarmError):
 
     def __init__(self, why: Reason) -> None:
         super().__init__(why.text)
-        self.why = why
+        self.reason = why
 
 
 class Supervisor:
@@ -80,7 +80,7 @@ class Supervisor:
         self.reported = reported
         self.image_ids = image_ids
         """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
-        self.walk: asyncio.Task[None] | None = None
+        self.runner: asyncio.Task[None] | None = None
         """The asyncio task that is running, or last ran, `run`."""
         self.released = asyncio.Event()
         """Set when no other node sends traffic to the task any more."""
@@ -96,27 +96,27 @@ class Supervisor:
         """Consecutive failures, for the backoff between restarts without managers."""
         self._preparation = Preparation(context)
         self._lost = lost
-        self._taken_down = clean
+        self._torn_down = clean
         """Whether the container and its network namespace have been removed."""
         self.image = image
         """The task's image; None until it is known."""
         self._launch: Launch | None = None
         self._changed = asyncio.Event()
-        self._moving = asyncio.Event()
+        self._unpaused = asyncio.Event()
         """Set while the container is not paused."""
         if not status.paused:
-            self._moving.set()
+            self._unpaused.set()
         self.health = ContainerHealth(context.runtime, context.clock, task.id)
-        self._work: asyncio.Future[None] | None = None
+        self._current_step: asyncio.Future[None] | None = None
         """The current step, if a stop request may cancel it."""
         self.gone = asyncio.Event()
         """Set when the container has exited, which also ends any network that it shared with other tasks."""
-        self._again = asyncio.Event()
+        self._restart_requested = asyncio.Event()
         """Set when a restart of the container's process is requested."""
         self._restarting: asyncio.Future[None] | None = None
         """The future that callers of `restart` wait for."""
-        self._restart_how = STOP_PER_SPEC
-        self.how_to_stop = STOP_PER_SPEC
+        self._restart_stop_overrides = STOP_PER_SPEC
+        self.stop_overrides = STOP_PER_SPEC
         self.connected = frozenset(each.network_id for each in task.networks)
         """The ids of the networks that the container is currently connected to."""
 
@@ -145,11 +145,11 @@ class Supervisor:
         """Whether the container has started, has not exited, and has not been told to stop."""
         return self.container == "started" and not self.stopping and not terminal(self.status.state)
 
-    def notice(self) -> None:
+    def wake(self) -> None:
         """Wake the supervisor, because the task's desired state may have changed."""
         self._changed.set()
-        if self.stopping and self._work is not None:
-            self._work.cancel()
+        if self.stopping and self._current_step is not None:
+            self._current_step.cancel()
 
     def report_preflight(self, result: PreflightResult) -> None:
         """Add to this task's status the result of checking whether its replacement task could start (the preflight)."""
@@ -160,20 +160,20 @@ class Supervisor:
         """Drive the task from its current state to a terminal one, then clean up everything except its record."""
         while (step := self._next_step()) is not Step.CLEAN:
             try:
-                await self._take(step)
+                await self._run_step(step)
             except _Failed as failure:
-                self._fail(failure.why)
+                self._fail(failure.reason)
             except PyswarmError as error:
                 self._fail(reason(external.start_error(str(error)), detail=error))
             except Exception as error:  # any error fails only this task
                 if lacking(error):
-                    await self._lacks(step, error)
+                    await self._handle_resource_error(step, error)
                     continue
                 _log.exception("task %s: %s failed", self.id, step.value)
                 self._fail(reason(Code.AGENT_ERROR, step=step.value, detail=repr(error)))
         await self._clean()
 
-    async def _lacks(self, step: Step, error: Exception) -> None:
+    async def _handle_resource_error(self, step: Step, error: Exception) -> None:
         """Handle a step that failed because the machine ran out of a resource.
 
         For a started container the step is retried after a pause. A task that has not started fails, so that it can be
@@ -186,7 +186,7 @@ class Supervisor:
             error,
         )
         if self.container == "started":
-            await asyncio.sleep(self._options.lack_pause)
+            await asyncio.sleep(self._options.resource_retry_delay)
         else:
             self._fail(reason(Code.NODE_EXHAUSTED, detail=error))
 
@@ -195,28 +195,28 @@ class Supervisor:
             return Step.STOP if self.stopping else Step.LOST
         return lifecycle.next_step(self.desired, self.status.state, self.container, self._launch is not None)
 
-    async def _take(self, step: Step) -> None:
+    async def _run_step(self, step: Step) -> None:
         if step is Step.ACCEPT:
             self._set(TaskState.ACCEPTED, message="accepted")
         elif step is Step.PREPARE:
-            await self._breakable(self._prepare())
+            await self._run_cancellable(self._prepare())
         elif step is Step.HOLD:
-            await self._hold()
+            await self._wait_for_start()
         elif step is Step.START:
-            await self._breakable(self._start())
+            await self._run_cancellable(self._start())
         elif step is Step.WATCH:
-            await self._breakable(self._watch())
+            await self._run_cancellable(self._watch())
         elif step is Step.STOP:
             await self._stop()
         else:
             self._fail(reason(Code.CONTAINER_LOST))
 
-    async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run_cancellable(self, work: Coroutine[Any, Any, None]) -> None:
         """Run a step that a stop request may cancel. Cancellation of the supervisor itself still propagates."""
         async with run_concurrently(work) as (step,):
-            self._work = step
+            self._current_step = step
             await until_first(step)
-        self._work = None
+        self._current_step = None
         if not (step.cancelled() and self.stopping):
             step.result()
 
@@ -250,8 +250,8 @@ class Supervisor:
 
     async def _prepare_launch(self) -> ImageConfig:
         """Set up everything needed to create the container, and return its image. Safe to repeat."""
-        task, variables = self._preparation.asked(self.task)
-        image = await self._have_image(self._preparation.begun_on(task), task.spec.registry_auth)
+        task, variables = self._preparation.expanded_task(self.task)
+        image = await self._have_image(self._preparation.pinned_to_layer_image(task), task.spec.registry_auth)
         self.image = image
         self.image_ids = (image.id,)
         self._health_policy()
@@ -275,20 +275,20 @@ class Supervisor:
             except PyswarmError as error:
                 raise _Failed(reason(external.pull_error(str(error)), detail=error)) from error
 
-    async def _hold(self) -> None:
+    async def _wait_for_start(self) -> None:
         """Wait until the task may start. The container is created in advance, because that is most of a start's
         work."""
         if self.container == "absent" and lifecycle.starts_soon(self.task, self._clock.now()):
-            await self._breakable(self._make_ahead())
+            await self._run_cancellable(self._create_ahead())
         self._changed.clear()
         if self._next_step() is Step.HOLD:
             await self._changed.wait()
 
     def _others_joined(self) -> Launch:
         assert self._launch is not None
-        return self._preparation.with_others(self._launch, self.task.spec.container)
+        return self._preparation.with_shared_namespaces(self._launch, self.task.spec.container)
 
-    async def _make_ahead(self) -> None:
+    async def _create_ahead(self) -> None:
         try:
             async with self._slots:
                 self.container = "present"
@@ -313,10 +313,10 @@ class Supervisor:
             pid = await self._runtime.create(self._others_joined())
             # Start the container without releasing the start semaphore; otherwise the task would queue behind
             # the creation of all the other containers.
-            started_at = None if self.task.spec.container.attach_first else await self._let_run()
+            started_at = None if self.task.spec.container.attach_first else await self._start_process()
         if started_at is None:
-            await self._attached()
-            started_at = await self._let_run()
+            await self._wait_for_attach()
+            started_at = await self._start_process()
         done = (
             self._health_policy() is None
             and not self.task.spec.container.post_start
@@ -333,7 +333,7 @@ class Supervisor:
             health="" if self._health_policy() is None else "starting",
         )
 
-    async def _let_run(self) -> float:
+    async def _start_process(self) -> float:
         """Start the container's process. Returns the time just before the start, which clients use as `since` for
         logs."""
         before = self._clock.now()
@@ -349,7 +349,7 @@ class Supervisor:
     def _readiness(self) -> opening.ReadinessProbe | None:
         return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
 
-    async def _attached(self) -> None:
+    async def _wait_for_attach(self) -> None:
         """Wait for the client to attach to the container."""
         try:
             async with asyncio.timeout(self._options.attach_timeout):
@@ -376,7 +376,7 @@ class Supervisor:
 
     async def _pause(self, paused: bool) -> None:
         if paused:
-            self._moving.clear()
+            self._unpaused.clear()
         else:
             self._announce_run()
         try:
@@ -384,7 +384,7 @@ class Supervisor:
             self._set(self.status.state, paused=paused)
         finally:
             if not self.status.paused:
-                self._moving.set()
+                self._unpaused.set()
 
     async def thaw(self) -> None:
         """Unpause the container, even if its status does not record it as paused."""
@@ -413,7 +413,7 @@ class Supervisor:
         if self.status.paused:
             await attempt("unpause the container", self.id, self.pause(False))
 
-    async def restart(self, how: Stopping = STOP_PER_SPEC) -> None:
+    async def restart(self, how: StopOverrides = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
 
         Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
@@ -424,19 +424,19 @@ class Supervisor:
             )
         if self._restarting is None:
             self._restarting = asyncio.get_running_loop().create_future()
-            self._restart_how = how
-            self._again.set()
+            self._restart_stop_overrides = how
+            self._restart_requested.set()
         await asyncio.shield(self._restarting)
 
     async def _restart(self, waiter: asyncio.Future[Exit]) -> None:
         assert self._launch is not None and self._restarting is not None
         asked, self._restarting = self._restarting, None
-        self._again.clear()
+        self._restart_requested.clear()
         try:
             with self._marked_restarting():
                 await self._thaw()
                 await self._pre_stop(waiter)
-                exit_ = await self._terminate(waiter, self._restart_how)
+                exit_ = await self._terminate(waiter, self._restart_stop_overrides)
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
             asked.set_result(None)
         except BaseException as error:
@@ -460,8 +460,8 @@ class Supervisor:
         self.container = "present"
         await self._runtime.delete(self.id)
         pid = await self._runtime.create(self._others_joined())
-        started_at = await self._let_run()
-        if state == TaskState.RUNNING:  # otherwise `_keep` runs the hooks and waits for readiness
+        started_at = await self._start_process()
+        if state == TaskState.RUNNING:  # otherwise `_monitor` runs the hooks and waits for readiness
             if error := await self._post_start():
                 raise _Failed(error)
             changes["running_since"] = self._clock.now()
@@ -496,9 +496,9 @@ class Supervisor:
         """Watch the container until it exits, is stopped for being unhealthy, or is restarted."""
         async with (
             run_concurrently(self._runtime.wait(self.id)) as (waiter,),
-            run_concurrently(self._kept()) as (keeper,),
+            run_concurrently(self._monitor_with_network_owner()) as (keeper,),
         ):
-            async with run_concurrently(self._again.wait()) as (again,):
+            async with run_concurrently(self._restart_requested.wait()) as (again,):
                 await until_first(waiter, keeper, again)
             if not again.cancelled() and not waiter.done() and not keeper.done():
                 keeper.cancel()
@@ -510,9 +510,9 @@ class Supervisor:
                 exit_ = await waiter
                 state, error = lifecycle.exit_state(exit_), lifecycle.exit_error(exit_)
         if not await self._restart_offline(state, exit_):
-            self._ended(state, error, exit_)
+            self._record_exit(state, error, exit_)
 
-    def _ended(self, state: TaskState, error: Reason | None, exit_: Exit) -> None:
+    def _record_exit(self, state: TaskState, error: Reason | None, exit_: Exit) -> None:
         self.container = "ended"
         self._set(
             state,
@@ -522,18 +522,18 @@ class Supervisor:
             **_exit_fields(exit_, self._clock.now()),
         )
 
-    async def _kept(self) -> Reason:
-        """Run the container's hooks and health checks (`_keep`), but return early if the container whose
+    async def _monitor_with_network_owner(self) -> Reason:
+        """Run the container's hooks and health checks (`_monitor`), but return early if the container whose
         network namespace it shares exits, which leaves it without a network.
         """
         mode = self.task.spec.container.network_mode
-        if not mode.startswith(JOINING) or not standalone.stops_with_network_owner(self.task):
-            return await self._keep()
+        if not mode.startswith(SHARED_MODES) or not standalone.stops_with_network_owner(self.task):
+            return await self._monitor()
         owner = self._preparation.network_owner or self._dependencies.owner(mode)
-        error = await first_result(self._keep(), owner.gone.wait())
+        error = await first_result(self._monitor(), owner.gone.wait())
         return reason(Code.NETWORK_OWNER_STOPPED, task=owner.task.name) if error is None else error
 
-    async def _keep(self) -> Reason:
+    async def _monitor(self) -> Reason:
         """Bring a started container to RUNNING (hooks, readiness, first health check), and keep checking its health.
 
         Returns the reason why it must be stopped. Never returns for a healthy container."""
@@ -549,7 +549,7 @@ class Supervisor:
         assert policy is not None
         forever = not standalone.depends_on_health(self.task)
         return await self.health.until_unhealthy(
-            policy, self.status, self._moving, self._show_health, forever=forever
+            policy, self.status, self._unpaused, self._show_health, forever=forever
         )
 
     def _show_health(self, policy: HealthPolicy, health: Health) -> None:
@@ -593,7 +593,7 @@ class Supervisor:
                 await self._thaw()
                 await self._drain(waiter)
                 await self._pre_stop(waiter)
-                exit_ = await self._terminate(waiter, self.how_to_stop)
+                exit_ = await self._terminate(waiter, self.stop_overrides)
         self.container = "ended" if self.container != "absent" else "absent"
         fields = _exit_fields(exit_, self._clock.now()) if exit_ else {}
         self._set(TaskState.SHUTDOWN, message="shutdown", **fields)
@@ -618,14 +618,14 @@ class Supervisor:
             await asyncio.sleep(pause)
             pause = min(2 * pause, 0.1)
 
-    def _not_restarted(self) -> None:
+    def _fail_restart_request(self) -> None:
         """Fail a pending restart request, because the task has already ended."""
         if self._restarting is not None:
             self._restarting.set_exception(NotFound(f"task {self.id} has ended"))
             self._restarting.exception()
             self._restarting = None
 
-    async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = STOP_PER_SPEC) -> Exit:
+    async def _terminate(self, waiter: asyncio.Future[Exit], how: StopOverrides = STOP_PER_SPEC) -> Exit:
         """Send the stop signal, then SIGKILL after the grace period, and return the exit status."""
         spec = self.task.spec.container
         signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"
@@ -645,7 +645,7 @@ class Supervisor:
         except PyswarmError as error:
             _log.warning("task %s: cannot send signal %s: %s", self.id, signal, error)
 
-    async def _take_down(self) -> None:
+    async def _tear_down(self) -> None:
         """Remove the container and its namespace, which frees its host ports and addresses. The replacement task may
         need them, so this happens before the terminal status is reported."""
         await asyncio.gather(
@@ -662,7 +662,7 @@ class Supervisor:
                 if not lacking(error):
                     return _log.exception("task %s: cannot %s", self.id, what)
                 _log.warning("task %s: cannot %s yet: %s", self.id, what, error)
-            await asyncio.sleep(self._options.lack_pause)
+            await asyncio.sleep(self._options.resource_retry_delay)
 
     def _error_fields(self, error: Reason | None) -> Mapping[str, Any]:
         return {
@@ -680,10 +680,10 @@ class Supervisor:
 
     async def _clean(self) -> None:
         self.gone.set()
-        self._not_restarted()
-        if not self._taken_down:
-            await self._take_down()
-            self._taken_down = True
+        self._fail_restart_request()
+        if not self._torn_down:
+            await self._tear_down()
+            self._torn_down = True
         if not self.reported:
             self.reported = True
             self._report(TaskStatusUpdate(task_id=self.id, status=self.status))

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.volumes import disk
-from node_agent.volumes.copy import MIRROR, Still, VolumeSender, mirror
+from node_agent.volumes.copy import MIRROR, Freeze, VolumeSender, mirror
 from node_agent.volumes.programs import shell
 from node_agent.volumes.restic import Repository, run_restic
 from node_agent.volumes.store import remove_tree
@@ -68,7 +68,7 @@ class VolumeBackups:
         self._root = root
         self._trash = trash
 
-    async def save(self, jobs: Sequence[BackupJob], still: Still) -> Sequence[str]:
+    async def save(self, jobs: Sequence[BackupJob], still: Freeze) -> Sequence[str]:
         """Back up the volumes from one snapshot, and return the backup ids.
 
         The backups get the same timestamp, which identifies them as a group.
@@ -83,7 +83,7 @@ class VolumeBackups:
                 await self._upload(job, each, moment) for job, each in zip(jobs, directories, strict=True)
             ]
 
-    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
+    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], still: Freeze) -> None:
         if not await asyncio.to_thread(disk.has_reflinks, self._root):
             need = sum([await disk.usage(data) for data, _ in volumes])
             await disk.make_space(
@@ -118,7 +118,7 @@ class VolumeBackups:
             chosen = (*_own_series(job.repository), "--group-by", "host")
             await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
 
-    async def archive(self, volumes: Mapping[str, Path], still: Still) -> AsyncGenerator[tuple[str, bytes]]:
+    async def archive(self, volumes: Mapping[str, Path], still: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
         """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""
         async with self._scratch(len(volumes)) as directories:
             await self._mirror(list(zip(volumes.values(), directories, strict=True)), still)

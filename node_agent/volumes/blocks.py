@@ -63,18 +63,18 @@ def pack(source: Path, work: Path, manifests: Path, out: BinaryIO) -> None:
             for key in known.intersection(map(_key, _names(replaced))):
                 (manifests / key).unlink(missing_ok=True)
     for name in _names(work / "directories"):
-        _put(out, _DIRECTORY, name)
+        _write_record(out, _DIRECTORY, name)
     for name in _names(work / "large"):
-        with _described(name, "read"), _opened(source, name) as file:
+        with _naming_file(name, "read"), _open_regular(source, name) as file:
             if file is not None:
                 _pack_file(file, name, manifests / _key(name), out)
-    _put(out, _END, b"")
+    _write_record(out, _END, b"")
     out.flush()
 
 
 def _pack_file(file: int, name: bytes, manifest: Path, out: BinaryIO) -> None:
     size, attributes, patch = os.fstat(file).st_size, _attributes(file), manifest.exists()
-    _put(out, _OPEN, json.dumps({"name": name.hex(), "size": size, "patch": patch}).encode())
+    _write_record(out, _OPEN, json.dumps({"name": name.hex(), "size": size, "patch": patch}).encode())
     checksum = 0
     with _closing(os.open(manifest, os.O_RDWR | os.O_CREAT, 0o600)) as hashes:
         os.ftruncate(hashes, _blocks_in(size) * _HASH)
@@ -89,9 +89,9 @@ def _pack_file(file: int, name: bytes, manifest: Path, out: BinaryIO) -> None:
             if (joined := b"".join(new)) != old:
                 for first, last in _changed_runs(old, new):
                     changed = data[first * BLOCK : min(last * BLOCK, end - start)]
-                    _put(out, _DATA, _OFFSET.pack(start + first * BLOCK) + changed)
+                    _write_record(out, _DATA, _OFFSET.pack(start + first * BLOCK) + changed)
                 os.pwrite(hashes, joined, place)
-    _put(out, _CLOSE, json.dumps({**attributes, "checksum": checksum}).encode())
+    _write_record(out, _CLOSE, json.dumps({**attributes, "checksum": checksum}).encode())
 
 
 def _changed_runs(old: bytes, new: Sequence[bytes]) -> Iterator[tuple[int, int]]:
@@ -108,7 +108,7 @@ def _changed_runs(old: bytes, new: Sequence[bytes]) -> Iterator[tuple[int, int]]
         yield first, len(new)
 
 
-def _put(out: BinaryIO, kind: bytes, payload: bytes) -> None:
+def _write_record(out: BinaryIO, kind: bytes, payload: bytes) -> None:
     out.write(_HEADER.pack(kind, len(payload)))
     out.write(payload)
 
@@ -120,9 +120,9 @@ def _key(name: bytes) -> str:
 def clone(source: Path, names: Path, target: Path) -> None:
     """Reflink the named files into `target`, with their attributes."""
     for name in _names(names):
-        with _described(name, "cloned"), _opened(source, name) as file:
+        with _naming_file(name, "cloned"), _open_regular(source, name) as file:
             if file is not None:
-                with _created(target, name) as copy:
+                with _create_file(target, name) as copy:
                     fcntl.ioctl(copy, FICLONE, file)
                     _set_attributes(copy, _attributes(file))
 
@@ -143,8 +143,10 @@ def apply(target: Path, reserve: int, stream: int) -> None:
         else:
             header = json.loads(payload)
             name = bytes.fromhex(header["name"])
-            opened = _unshared(target, name, require_space) if header["patch"] else _created(target, name)
-            with _described(name, "written"), opened as file:
+            opened = (
+                _open_unshared(target, name, require_space) if header["patch"] else _create_file(target, name)
+            )
+            with _naming_file(name, "written"), opened as file:
                 closing = _apply_blocks(file, header["size"], stream, require_space)
                 if header["patch"] and _checksum(file) != closing["checksum"]:
                     raise Diverged(f"the replica of {os.fsdecode(name)} differs from the original")
@@ -161,17 +163,17 @@ def _apply_blocks(file: int, size: int, stream: int, require_space: Callable[[in
 
 
 @contextmanager
-def _unshared(root: Path, name: bytes, require_space: Callable[[int], None]) -> Generator[int]:
+def _open_unshared(root: Path, name: bytes, require_space: Callable[[int], None]) -> Generator[int]:
     """Open a file for patching. A file that is hard-linked to the previous replica is copied first, so that the
     previous replica stays complete."""
-    with _opened(root, name, os.O_RDWR) as old:
+    with _open_regular(root, name, os.O_RDWR) as old:
         if old is None:
             raise Diverged(f"the replica has no file {os.fsdecode(name)}")
         status = os.fstat(old)
         if status.st_nlink == 1:
             yield old
             return
-        with _created(root, name) as new:
+        with _create_file(root, name) as new:
             try:
                 fcntl.ioctl(new, FICLONE, old)
             except OSError:  # no reflinks on this file system
@@ -325,7 +327,7 @@ def _directory(root: Path, name: bytes, *, create: bool = False) -> Generator[in
 
 
 @contextmanager
-def _opened(root: Path, name: bytes, flags: int = os.O_RDONLY) -> Generator[int | None]:
+def _open_regular(root: Path, name: bytes, flags: int = os.O_RDONLY) -> Generator[int | None]:
     """Open a regular file below `root`.
 
     Returns None if it no longer exists or is no longer a regular file. O_PATH is used first, so that a device
@@ -351,7 +353,7 @@ def _opened(root: Path, name: bytes, flags: int = os.O_RDONLY) -> Generator[int 
 
 
 @contextmanager
-def _created(root: Path, name: bytes) -> Generator[int]:
+def _create_file(root: Path, name: bytes) -> Generator[int]:
     """Create an empty file in place of any existing one."""
     parent, _, base = name.rpartition(b"/")
     with _directory(root, parent, create=True) as directory:
@@ -405,7 +407,7 @@ def _clear_xattrs(file: int) -> None:
 
 
 @contextmanager
-def _described(name: bytes, action: str) -> Generator[None]:
+def _naming_file(name: bytes, action: str) -> Generator[None]:
     """Add the file's name to an I/O error."""
     try:
         yield

@@ -53,14 +53,14 @@ class VolumeCopies:
         """Cancel the running size measurements."""
         await self._background.end()
 
-    def taken(self, names: Collection[str], task: Task) -> None:
+    def record_acquired(self, names: Collection[str], task: Task) -> None:
         """Record that the task may now write to these volumes, so they no longer count as replicas."""
         for mark in (self._root / volume / each for volume in names for each in (RECEIVED, COPIED)):
             mark.unlink(missing_ok=True)
         name = f"{task.service_name}.{task.slot or task.node_id}"
         self._write(names, Writer(name=name, task_id=task.id, at=self._clock.now()))
 
-    def let_go(self, names: Collection[str], task_id: str) -> None:
+    def record_released(self, names: Collection[str], task_id: str) -> None:
         """Record that the task has stopped writing to these volumes."""
         for name in names:
             writer = self.writer(name)
@@ -89,7 +89,7 @@ class VolumeCopies:
     def _row(self, name: str, writer: Writer) -> Mapping[str, Any]:
         _, size = self._sizes.get(name, (0.0, None))
         written_at = rfc3339(writer.at) if writer.at else ""
-        copied = self._copied(name)
+        copied = self._replica_time(name)
         copied_at = rfc3339(copied) if copied else ""
         return {
             "Name": name,
@@ -100,7 +100,7 @@ class VolumeCopies:
             "CopiedAt": copied_at,
         }
 
-    def _copied(self, name: str) -> float:
+    def _replica_time(self, name: str) -> float:
         """Return the time of the snapshot that this node's replica holds, or 0 if the volume is not a replica."""
         try:
             return float((self._root / name / COPIED).read_text())

@@ -30,7 +30,15 @@ from pathlib import Path
 
 from node_agent.volumes import disk
 from node_agent.volumes.blocks import DIVERGED
-from node_agent.volumes.programs import Stream, block_program, ended, jailed, output, running, shell
+from node_agent.volumes.programs import (
+    Stream,
+    block_program,
+    jailed,
+    output,
+    running,
+    shell,
+    wait_for_success,
+)
 from node_agent.volumes.store import empty_directory, remove_tree
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict
@@ -42,13 +50,13 @@ GONE = "gone"
 TAR = "tar"
 MIRROR = "volume"
 CHUNK = 256 * 1024
-MOST_KNOWN = 8
+MAX_KEPT_PASSES = 8
 """Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers."""
 SMALL_STAGE = 1 << 20
 """Bytes of temporary space that a snapshot may use even on a nearly full disk, where a replica on another
 node is needed most.
 """
-Still = Callable[[], AbstractAsyncContextManager[None]]
+Freeze = Callable[[], AbstractAsyncContextManager[None]]
 """A function that returns a context manager, which prevents all writes to the volume for the duration of the block."""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
@@ -113,7 +121,7 @@ _EXTRACT = (
     *(*_TAR, _RECORDS, "--extract", "--same-owner", "--preserve-permissions"),
     "--delay-directory-restore",
 )
-_UNREAD = re.compile(
+_UNREADABLE_FILE = re.compile(
     rb"tar: (.*): (?:File shrank by .*|Warning: (?:Read error|Cannot (?:open|readlink|savedir|seek|stat)).*: (.*))\n"
 )
 """Matches tar's warning for a file that it could not read, and replaced with zeros or skipped. The name is escaped."""
@@ -155,7 +163,7 @@ class PassRequest:
 
 
 @asynccontextmanager
-async def snapshot(requests: Sequence[PassRequest], still: Still) -> AsyncGenerator[Sequence[Pass]]:
+async def snapshot(requests: Sequence[PassRequest], still: Freeze) -> AsyncGenerator[Sequence[Pass]]:
     """Pause the volumes' containers once, and copy each volume's changes to a staging area on the local disk.
 
     The staged data is removed when the block is left.
@@ -185,26 +193,26 @@ class VolumeSender:
         self._notes = notes
         self._blocks = blocks
 
-    def knows(self, number: str) -> bool:
+    def has_pass(self, number: str) -> bool:
         """Return whether the sender still has the file list of the transfer `number`, so that an incremental
         transfer can be based on it.
         """
         return bool(number) and self.list_of(number).exists()
 
     async def send(
-        self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
+        self, number: str, since: str = "", still: Freeze | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Piece]:
-        """Prepare the transfer `number` and yield its data in chunks. See `making` for the arguments."""
+        """Prepare the transfer `number` and yield its data in chunks. See `prepare_pass` for the arguments."""
         async with (
-            self.making(number, since, still, in_use=in_use) as made,
+            self.prepare_pass(number, since, still, in_use=in_use) as made,
             aclosing(self.pieces(made)) as pieces,
         ):
             async for piece in pieces:
                 yield piece
 
     @asynccontextmanager
-    async def making(
-        self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
+    async def prepare_pass(
+        self, number: str, since: str = "", still: Freeze | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
         """Prepare the transfer `number`, which the caller then sends inside the block.
 
@@ -226,11 +234,11 @@ class VolumeSender:
         """Start a transfer with the steps that can run before the containers are paused, and clean up when
         the block is left.
         """
-        if since and not self.knows(since):
+        if since and not self.has_pass(since):
             raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
         self._notes.mkdir(mode=0o700, exist_ok=True)
         work, manifests = self._notes / f"{number}.work", self._notes / f"{number}.blocks"
-        await asyncio.to_thread(self._tidy, number)
+        await asyncio.to_thread(self._remove_old_passes, number)
         obsolete = number
         try:
             work.mkdir()
@@ -303,12 +311,12 @@ class VolumeSender:
             else:
                 path.unlink(missing_ok=True)
 
-    def _tidy(self, number: str) -> None:
+    def _remove_old_passes(self, number: str) -> None:
         """Delete the files of an earlier attempt at the transfer `number`, and of the oldest transfers, on
         which no receiver has built.
         """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
-        for each in (number, *(path.stem for path in known[:-MOST_KNOWN])):
+        for each in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
             self._drop(each)
 
     def list_of(self, number: str) -> Path:
@@ -327,7 +335,7 @@ class VolumeSender:
         if made.staged is not None:
             async with running((*blocks, "cat", str(made.staged)), asyncio.subprocess.DEVNULL, to) as cat:
                 yield cat
-                await ended(cat)
+                await wait_for_success(cat)
             return
         chosen = ("--no-recursion", "--null", "--verbatim-files-from", "--files-from=-")
         with (made.work / "names").open("rb") as names:
@@ -335,7 +343,7 @@ class VolumeSender:
                 jailed(
                     made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to, after=blocks
                 ) as tar,
-                run_concurrently(ended(tar, (0, 1), partial(_unread, made))) as (end,),
+                run_concurrently(wait_for_success(tar, (0, 1), partial(_unreadable_error, made))) as (end,),
             ):
                 yield tar
                 await end
@@ -348,11 +356,11 @@ async def clone_large_files(made: Pass, target: Path) -> None:
         await output(*block_program("clone", made.source, made.work / "large", target))
 
 
-def _unread(made: Pass, line: bytes) -> str:
+def _unreadable_error(made: Pass, line: bytes) -> str:
     """Return an error message if a line of tar's output reports an unreadable file that the next transfer
     will not send again, and "" otherwise.
     """
-    if not (found := _UNREAD.fullmatch(line)):
+    if not (found := _UNREADABLE_FILE.fullmatch(line)):
         return ""
     name, why = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
     if made.began is not None:
@@ -390,7 +398,7 @@ class VolumeReceiver:
         await self.prepare(whole=whole)
         async with self._extracting() as tar:
             assert tar.stdin is not None, "stdin is a pipe"
-            # Tar has failed; `ended` raises its error
+            # Tar has failed; `wait_for_success` raises its error
             with suppress(ConnectionError), self.gone.open("wb") as names:
                 async for kind, data in pieces:
                     if kind == GONE:
@@ -403,7 +411,7 @@ class VolumeReceiver:
                     tar.stdin.write(data)
                     await tar.stdin.drain()
                 tar.stdin.close()
-            await ended(tar, conflict=DIVERGED)
+            await wait_for_success(tar, conflict=DIVERGED)
         await flush(self._data)
 
     def require_space(self, need: int) -> None:
@@ -426,7 +434,7 @@ class VolumeReceiver:
     async def extract(self, archive: Stream) -> None:
         """Extract a transfer's tar archive from a pipe. Raises Invalid with tar's error."""
         async with self._extracting(archive) as tar:
-            await ended(tar, conflict=DIVERGED)
+            await wait_for_success(tar, conflict=DIVERGED)
         await flush(self._data)
 
     async def remove(self) -> None:
@@ -435,7 +443,7 @@ class VolumeReceiver:
             with self.gone.open("rb") as file:
                 remove = ("xargs", "--null", "rm", "-rf", "--")
                 async with jailed(self._data, self._notes, *remove, stdin=file) as removing:
-                    await ended(removing)
+                    await wait_for_success(removing)
 
 
 async def _read(file: Path) -> AsyncGenerator[bytes]:
@@ -453,7 +461,7 @@ async def clone_links(source: Path, target: Path) -> None:
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
 
 
-async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
+async def mirror(volumes: Sequence[tuple[Path, Path]], still: Freeze) -> None:
     """Make a local copy of each volume from one consistent snapshot.
 
     `volumes` holds pairs of a volume's data directory and an empty directory on the same file system; the
@@ -462,7 +470,7 @@ async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
     """
     senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
     for sender, (_, directory) in zip(senders, volumes, strict=True):
-        async with sender.making("1") as made:
+        async with sender.prepare_pass("1") as made:
             await _receive_locally(sender, made, directory)
     async with snapshot(
         [PassRequest(sender=each, number="2", since="1") for each in senders], still

@@ -16,13 +16,13 @@ from pyswarm.docker.human import decimal_size
 from pyswarm.errors import Invalid
 
 RESERVE_SHARE = 0.05
-MOST_RESERVE = 1 << 30
+MAX_RESERVE = 1 << 30
 
 
 def reserve(directory: Path) -> int:
     """Return the bytes that replicas, snapshots and backups leave free for the services on this file system."""
     disk = os.statvfs(directory)
-    return min(int(disk.f_blocks * disk.f_frsize * RESERVE_SHARE), MOST_RESERVE)
+    return min(int(disk.f_blocks * disk.f_frsize * RESERVE_SHARE), MAX_RESERVE)
 
 
 def require_space(directory: Path, need: int, purpose: str) -> None:

@@ -29,7 +29,7 @@ class DockerVolumes:
         """Create the copier. `root` is the directory of the node's volumes."""
         self._root = root
         self._storage = storage
-        self._turns = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         """One lock per Docker volume, so that an interrupted transfer has finished before the next one begins."""
 
     async def copy_in(self, request: ask.ImportDockerVolume) -> ask.Nothing:
@@ -38,7 +38,7 @@ class DockerVolumes:
         Docker's volume is only read.
         """
         moves = self._storage.moves
-        async with self._turns[request.docker_name]:
+        async with self._locks[request.docker_name]:
             source = await _directory(request.socket, request.docker_name)
             if request.final:
                 await _require_unused(request.socket, request.docker_name)
@@ -70,12 +70,12 @@ class DockerVolumes:
 
         Returns the inode of the spare volume's directory.
         """
-        async with self._turns[request.docker_name]:
+        async with self._locks[request.docker_name]:
             source = self._storage.moves.data(request.name)
             await _require_unused(request.socket, request.docker_name)
             if request.final and (users := self._storage.uses.of(request.name)):
                 raise Conflict(f"volume {request.name} is in use on this node by {', '.join(users)}")
-            target = await _spare(request.socket, request.docker_name, request.spare)
+            target = await _create_spare(request.socket, request.docker_name, request.spare)
             if not request.since:
                 await asyncio.to_thread(empty_directory, target)
                 disk.require_space(target, await disk.usage(source), "the copy in Docker's data directory")
@@ -94,7 +94,7 @@ class DockerVolumes:
 
     async def swap(self, request: ask.SwapDockerVolume) -> ask.Nothing:
         """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already did."""
-        async with self._turns[request.docker_name]:
+        async with self._locks[request.docker_name]:
             volume = await _directory(request.socket, request.docker_name)
             if volume.stat().st_ino != request.inode:
                 spare = await _directory(request.socket, request.spare)
@@ -135,7 +135,7 @@ async def _directory(socket: str, name: str) -> Path:
     return path.resolve()
 
 
-async def _spare(socket: str, name: str, spare: str) -> Path:
+async def _create_spare(socket: str, name: str, spare: str) -> Path:
     """Create the spare Docker volume that receives the data when migrating back, and return its directory.
 
     Raises Conflict if the name belongs to an unrelated volume.

@@ -23,7 +23,7 @@ from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.specs import Hook
 
-MOST = 60.0
+MAX_PAUSE = 60.0
 """The longest time that containers may be paused for a snapshot, in seconds."""
 
 
@@ -63,7 +63,7 @@ class VolumeFreezer:
         self._marks = marks
         self._users = users
         self._worker = worker
-        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
         """One lock per task, so that freezes which involve the same container run one at a time."""
 
     async def recover(self) -> None:
@@ -93,11 +93,11 @@ class VolumeFreezer:
         )
         async with AsyncExitStack() as stack:
             for task in sorted(tasks):
-                await stack.enter_async_context(self._turns.setdefault(task, asyncio.Lock()))
+                await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
             for having, before, after in hooks:
                 await self._run(having, before, "before")
                 stack.push_async_callback(self._run, having, after, "after")
-            began, limit = time.monotonic(), asyncio.timeout(MOST)
+            began, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
             try:
                 async with self._frozen(tasks, users), limit:
                     yield
@@ -105,7 +105,7 @@ class VolumeFreezer:
                 if not limit.expired():
                     raise
                 raise Invalid(
-                    f"the snapshot would freeze the services for more than {MOST:.0f} s: keep the node's volumes "
+                    f"the snapshot would freeze the services for more than {MAX_PAUSE:.0f} s: keep the node's volumes "
                     "on XFS or btrfs, where large files are cloned"
                 ) from None
             report(time.monotonic() - began)

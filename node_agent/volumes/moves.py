@@ -25,16 +25,16 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from node_agent.peer_transfer import Direct, ExpectedTransfer, Target
+from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.storage import mounts
 from node_agent.volumes import disk
 from node_agent.volumes.backup import VolumeBackups
 from node_agent.volumes.copies import COPIED, RECEIVED, WRITER
 from node_agent.volumes.copy import (
+    Freeze,
     Pass,
     PassRequest,
     Piece,
-    Still,
     VolumeReceiver,
     VolumeSender,
     clone_links,
@@ -73,9 +73,9 @@ class VolumeMoves:
         self._clock = clock
         self.freezer: VolumeFreezer | None = None
         """Pauses containers for snapshots. None until the worker has started."""
-        self.direct: Direct | None = None
+        self.direct: PeerTransfers | None = None
         """Makes direct connections to other nodes for transfers. None until the agent is running."""
-        self._arriving = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._receive_locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         """One lock per volume, so that an interrupted transfer finishes before anything else touches the
         incoming copy.
         """
@@ -149,14 +149,14 @@ class VolumeMoves:
         sender = self._sender(name, blocks=blocks)
         if not staged:
             hold = None if still is None else self.hold({name: still})
-            making = sender.making(number, since, hold, in_use=bool(self._users(name)))
+            making = sender.prepare_pass(number, since, hold, in_use=bool(self._users(name)))
         elif (name, number) in self._snapshots:
             making = nullcontext(self._snapshots[name, number])
         else:
             raise Unavailable(f"the snapshot of volume {name} was released before it was sent")
         connection = None
         if to is not None and self.direct is not None:
-            connection = await self.direct.reach(to, name, number)
+            connection = await self.direct.connect(to, name, number)
         if connection is None:
             async with making as made, aclosing(sender.pieces(made)) as pieces:
                 async for piece in pieces:
@@ -166,7 +166,7 @@ class VolumeMoves:
                 async with making as made:
                     await self.direct.send(connection, sender, made)
 
-    def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Still:
+    def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
         if self.freezer is None:
             raise Unavailable("the agent is still starting: try again in a moment")
@@ -180,7 +180,7 @@ class VolumeMoves:
         """
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
-        async with self._arriving[repository.volume]:
+        async with self._receive_locks[repository.volume]:
             if number and received.exists() and received.read_text().startswith(mark):
                 return received.read_text().removeprefix(mark)
             received.unlink(missing_ok=True)
@@ -192,7 +192,7 @@ class VolumeMoves:
     async def make_space(self, name: str, need: int) -> None:
         """Raise Invalid unless this node has space for a full copy of the volume, which takes `need` bytes."""
         self._root.mkdir(parents=True, exist_ok=True)
-        async with self._arriving[name]:
+        async with self._receive_locks[name]:
             await asyncio.to_thread(self._remove_incoming, name)  # the copy replaces it anyway
         await disk.make_space(self._root, need, "the copy on the receiving node", self._trash)
 
@@ -225,17 +225,17 @@ class VolumeMoves:
             await until_first(first, arrival)
             if arrival.done():
                 await receiver.prepare(whole=not since)
-                await self.direct.take(arrival.result(), receiver)
+                await self.direct.receive(arrival.result(), receiver)
             elif (piece := first.result()) is None:
                 raise Unavailable("the connection between the nodes was lost before the transfer began")
             else:
-                await receiver.receive(_with(piece, pieces), whole=not since)
+                await receiver.receive(_prepend(piece, pieces), whole=not since)
 
     @asynccontextmanager
     async def _receiving(
         self, name: str, number: str, since: str, blocks: bool
     ) -> AsyncGenerator[VolumeReceiver]:
-        async with self._arriving[name]:
+        async with self._receive_locks[name]:
             home = self._root / check_name(name)
             received = home / RECEIVED
             if since and (not received.exists() or received.read_text() != since):
@@ -261,7 +261,7 @@ class VolumeMoves:
         with suppress(OSError):
             home.rmdir()  # there was no volume
 
-    def _place(self, name: str) -> Path:
+    def _incoming_directory(self, name: str) -> Path:
         """Return the directory of the incoming copy: `arriving`, or the volume's data once it has been swapped in."""
         arriving = self._root / name / "arriving"
         return arriving if arriving.exists() else self._store.data(name)
@@ -274,7 +274,9 @@ class VolumeMoves:
             return await digest_of_list(
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)
             )
-        return await digest(self._place(name) if arriving else self._store.data(name), links=links)
+        return await digest(
+            self._incoming_directory(name) if arriving else self._store.data(name), links=links
+        )
 
     async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
         """Replace this node's data of the volume with the incoming copy.
@@ -300,7 +302,7 @@ class VolumeMoves:
         async with AsyncExitStack() as stack:
             entries: dict[str, object] = {}
             for name in sorted(labels):
-                await stack.enter_async_context(self._arriving[name])
+                await stack.enter_async_context(self._receive_locks[name])
             for name in labels:
                 home = self._root / check_name(name)
                 if users := self._users(name):
@@ -384,9 +386,9 @@ class VolumeMoves:
         if (self._root / name / COPIED).exists() or is_empty(replaced):
             remove_tree(replaced)
             return ""
-        return self._keep(name, replaced)
+        return self._keep_as_volume(name, replaced)
 
-    def _keep(self, name: str, data: Path) -> str:
+    def _keep_as_volume(self, name: str, data: Path) -> str:
         """Turn replaced data into a separate volume, and return its name."""
         moment = datetime.fromtimestamp(self._clock.now(), UTC)
         kept = f"{name[:200]}.kept-{moment:%Y%m%d-%H%M%S}"
@@ -399,7 +401,7 @@ class VolumeMoves:
 
     async def discard(self, name: str) -> None:
         """Delete the files of a failed move. A volume that was on this node before the move is kept."""
-        async with self._arriving[name]:
+        async with self._receive_locks[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)
 
@@ -408,7 +410,7 @@ def _sync(path: Path) -> None:
     subprocess.run(("sync", "--file-system", str(path)), check=False)
 
 
-async def _with(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:
+async def _prepend(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:
     yield first
     async for piece in rest:
         yield piece

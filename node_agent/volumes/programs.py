@@ -52,7 +52,7 @@ async def output(*argv: str) -> bytes:
     async with running(argv, asyncio.subprocess.DEVNULL) as process:
         assert process.stdout is not None, "stdout is a pipe"
         stdout = await process.stdout.read()
-        await ended(process)
+        await wait_for_success(process)
         return stdout
 
 
@@ -91,7 +91,7 @@ async def running(
         yield process
 
 
-async def ended(
+async def wait_for_success(
     process: asyncio.subprocess.Process,
     accepted: Collection[int] = (0,),
     wrong: Callable[[bytes], str] = lambda line: "",

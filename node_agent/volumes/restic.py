@@ -16,7 +16,7 @@ from pyswarm.concurrency import first_result, unbroken, within
 from pyswarm.errors import Invalid, MissingProgram
 from pyswarm.host.subprocesses import spawn
 
-STALL = 120.0
+STALL_TIMEOUT = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
 _PROGRESS = 16 * 1024
 """Bytes read or written that count as progress. An idle Go program still wakes itself through a pipe."""
@@ -75,7 +75,9 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
         finally:
             await unbroken(_interrupt(process))
     if streams is None:
-        raise Invalid(f"restic made no progress for {STALL:.0f} s: check that the backup server answers")
+        raise Invalid(
+            f"restic made no progress for {STALL_TIMEOUT:.0f} s: check that the backup server answers"
+        )
     if process.returncode:
         lines = streams[1].decode(errors="replace").strip().splitlines()
         raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
@@ -85,7 +87,7 @@ async def run_restic(repository: Repository, cache: Path, directory: Path, *argu
 async def _until_stalled(pid: int) -> None:
     before = 0
     while True:
-        await asyncio.sleep(STALL)
+        await asyncio.sleep(STALL_TIMEOUT)
         with suppress(OSError):  # the kernel has no I/O accounting, or restic has just exited
             counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
             moved = int(counters["rchar"]) + int(counters["wchar"])

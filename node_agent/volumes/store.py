@@ -126,14 +126,14 @@ class VolumeStore:
         """Return the directory with the volume's content, mounting it first if it has an external source."""
         data = self.data(volume.name)
         elsewhere = volume.options.get("device") or volume.options.get("type")
-        if elsewhere and not _mounted(data):
+        if elsewhere and not _is_mounted(data):
             _mount_device(volume, data)
         return data
 
     def detach(self, name: str) -> None:
         """Unmount a volume with an external source. Called when no task uses it any more."""
         data = self.data(name)
-        if _mounted(data):
+        if _is_mounted(data):
             with suppress(OSError):
                 mounts.unmount(data)
 
@@ -195,7 +195,7 @@ class VolumeStore:
             raise Conflict(f"volume {name} is in use by {', '.join(using)}: remove the service first")
         self.detach(name)
         home = self._root / name
-        if _mounted(home / "_data"):
+        if _is_mounted(home / "_data"):
             raise Conflict(f"volume {name} is still mounted at {home / '_data'}")
         gone = self._root / f".{name}.removed"
         remove_tree(gone)  # left by an interrupted removal
@@ -253,7 +253,7 @@ def _check_options(volume: LocalVolume) -> None:
         raise Invalid(f"volume {volume.name}: option `o` needs `device`")
 
 
-def _mounted(data: Path) -> bool:
+def _is_mounted(data: Path) -> bool:
     return data.exists() and str(data) in mounts.mount_points()
 
 

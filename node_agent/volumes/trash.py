@@ -132,7 +132,7 @@ class Trash:
 
     def entries(self) -> list[TrashEntry]:
         """Return all trash entries, newest first. The sizes of new entries are measured."""
-        return sorted(map(self._measured, self._unmeasured()), key=lambda each: (-each.trashed, each.id))
+        return sorted(map(self._with_size, self._unmeasured()), key=lambda each: (-each.trashed, each.id))
 
     def restore(self, id: str, name: str) -> None:
         """Restore a trash entry as the named volume `name`.
@@ -141,7 +141,7 @@ class Trash:
         """
         home = self._root / check_name(name)
         with self._lock:
-            source = self._place(id)
+            source = self._entry_directory(id)
             if home.exists():
                 raise Conflict(f"this node already has a volume {name}: choose another name")
             for part in source.iterdir():
@@ -154,7 +154,7 @@ class Trash:
     def delete(self, id: str) -> None:
         """Delete a trash entry permanently. Raises NotFound."""
         with self._lock:
-            renamed = self._place(id).rename(self._directory / f"{id}.deleted")
+            renamed = self._entry_directory(id).rename(self._directory / f"{id}.deleted")
         remove_tree(renamed)
 
     def delete_moved(self, name: str) -> None:
@@ -202,7 +202,7 @@ class Trash:
         except FileNotFoundError:
             return []
 
-    def _place(self, id: str) -> Path:
+    def _entry_directory(self, id: str) -> Path:
         if not _ID.match(id) or not (self._directory / id).is_dir():
             raise NotFound(f"no such trash entry: {id}")
         return self._directory / id
@@ -219,7 +219,7 @@ class Trash:
             return TrashEntry(id=id, reason="unknown", trashed=place.stat().st_mtime)
         return None
 
-    def _measured(self, entry: TrashEntry) -> TrashEntry:
+    def _with_size(self, entry: TrashEntry) -> TrashEntry:
         if entry.size is not None:
             return entry
         place = self._directory / entry.id

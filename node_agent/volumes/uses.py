@@ -15,7 +15,7 @@ from node_agent.volumes.trash import Trash
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError
 
-MOST_HELD = 2_000
+MAX_REPORTED = 2_000
 """Maximum number of volumes that the agent reports to the managers when it connects."""
 _LEFT_BY = "left-by"
 """File next to a volume's data that holds the node id which this machine had when it left its cluster."""
@@ -45,7 +45,7 @@ class VolumeUses:
         return [self._use(volume, users_of) for volume in self._volumes.list()]
 
     def held(self) -> tuple[str, ...]:
-        """Return the names of up to MOST_HELD named volumes that hold data on this node.
+        """Return the names of up to MAX_REPORTED named volumes that hold data on this node.
 
         Volumes mounted from an external source are left out.
         """
@@ -54,7 +54,7 @@ class VolumeUses:
                 v for v in self._volumes.list() if not (v.anonymous or v.options or ANONYMOUS in v.labels)
             )
             return tuple(
-                islice((v.name for v in found if not self._volumes.needs_filling(v.name)), MOST_HELD)
+                islice((v.name for v in found if not self._volumes.needs_filling(v.name)), MAX_REPORTED)
             )
         return ()
 
@@ -72,7 +72,7 @@ class VolumeUses:
         that it had then.
         """
         found: dict[str, str] = {}
-        for mark in sorted((self._paths.state / "volumes").glob(f"[!.]*/{_LEFT_BY}"))[:MOST_HELD]:
+        for mark in sorted((self._paths.state / "volumes").glob(f"[!.]*/{_LEFT_BY}"))[:MAX_REPORTED]:
             with suppress(OSError, ValueError):
                 if (previous := mark.read_text()) not in ("", node_id):
                     found[mark.parent.name] = previous

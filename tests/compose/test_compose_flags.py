@@ -62,7 +62,7 @@ def test_every_command_is_known(plugin: str) -> None:
     assert len(theirs) > 25
     entries = {*module.compose.list_commands(click.Context(module.compose))}
     assert set(theirs) - entries == REFUSED
-    assert set(module.REFUSED) == REFUSED
+    assert set(module.UNSUPPORTED) == REFUSED
 
 
 def test_options_before_the_command(plugin: str) -> None:

@@ -45,7 +45,7 @@ class Caller:
         self._host, self._port, self._rate, self._held = host, port, rate, kept
         self._done = threading.Event()
         self._ready = threading.Event()
-        self._thread = threading.Thread(target=namespaces.inside, args=(netns, self._run), daemon=True)
+        self._thread = threading.Thread(target=namespaces.run_in, args=(netns, self._run), daemon=True)
         self._thread.start()
         assert self._ready.wait(30), f"nobody answers at {host}"
 

@@ -184,7 +184,7 @@ async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path
     options = JoinOptions(token=token, remote="", state_dir=tmp_path / "state", run_dir=tmp_path / "run")
     try:
         with pytest.raises(PermissionDenied, match=r"being intercepted. The token was not sent"):
-            await joining._admitted(  # pyright: ignore[reportPrivateUsage]
+            await joining._request_admission(  # pyright: ignore[reportPrivateUsage]
                 "127.0.0.1", middle.port, pki.parse_token(token), options, "127.0.0.1"
             )
     finally:

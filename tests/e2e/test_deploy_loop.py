@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine
-from node_agent.commands.images import DIRECT_FROM
+from node_agent.commands.images import MIN_DIRECT_SIZE
 from tests.e2e import versions
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import SERVE, LabCluster, fetch
@@ -42,7 +42,7 @@ def _accepted_connections(machine: Machine) -> int:
 
 def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) -> None:
     context, current = busybox_context(tmp_path), swarm.lab.machine("w1")
-    (context / "large").write_bytes(os.urandom(DIRECT_FROM))
+    (context / "large").write_bytes(os.urandom(MIN_DIRECT_SIZE))
     with (context / "Dockerfile").open("a") as file:
         file.write("COPY large /\nCOPY page /www/index.html\n")
 
@@ -78,7 +78,7 @@ def test_a_changed_line_reaches_every_node(swarm: LabCluster, tmp_path: Path) ->
     assert built
     for name in ("w1", "w2"):
         until(lambda name=name: image_on(name) == built, f"{name} has the image before the update reaches it")
-    assert _received(current) - before < DIRECT_FROM / 2
+    assert _received(current) - before < MIN_DIRECT_SIZE / 2
     swarm.cli("stack", "rm", "loop")
 
 

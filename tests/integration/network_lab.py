@@ -110,10 +110,10 @@ class Machine:
             self.process = None
 
     def inside(self, work: Callable[[], T]) -> T:
-        return namespaces.inside(self.net, work)
+        return namespaces.run_in(self.net, work)
 
     def in_task(self, task_id: str, work: Callable[[], T]) -> T:
-        return namespaces.inside(self.paths.netns(task_id), work)
+        return namespaces.run_in(self.paths.netns(task_id), work)
 
 
 class Lab:
@@ -155,7 +155,7 @@ class Lab:
         shutil.rmtree(self.directory)
 
     def in_outside(self, work: Callable[[], T]) -> T:
-        return namespaces.inside(self.outside, work)
+        return namespaces.run_in(self.outside, work)
 
     def on_close(self, closer: Callable[[], None]) -> None:
         self._closers.append(closer)

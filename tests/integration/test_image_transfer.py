@@ -182,7 +182,7 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
 async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manager(
     lab: Lab, images: Images, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node_agent.commands.images.DIRECT_FROM", 1_000_000)
+    monkeypatch.setattr("node_agent.commands.images.MIN_DIRECT_SIZE", 1_000_000)
     request = BuildImage(
         context=str(lab.context), dockerfile_inline="FROM scratch\nCOPY busybox /", tags=("a",)
     )

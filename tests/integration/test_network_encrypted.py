@@ -69,7 +69,7 @@ class Wire:
 
 @contextlib.contextmanager
 def _tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
-    wire = namespaces.inside(lab.switch, lambda: Wire(machine.name))
+    wire = namespaces.run_in(lab.switch, lambda: Wire(machine.name))
     try:
         yield wire
     finally:
@@ -180,7 +180,7 @@ def _end_device(machine: Machine) -> list[str]:
             route.run([link_messages.link_delete(index=link.index) for link in found])
         return [link.kind for link in found]
 
-    return namespaces.inside(machine.paths.run / "network" / "tunnel", delete)
+    return namespaces.run_in(machine.paths.run / "network" / "tunnel", delete)
 
 
 class _Talk:

@@ -123,7 +123,7 @@ async def test_the_machine_does_not_become_a_router(lab: Lab, before: str) -> No
     namespaces.create(far, lambda: _second_lan(machine))
     machine.inside(lambda: namespaces.write_sysctls({"net/ipv4/ip_forward": before}))
     lab.in_outside(lambda: _route("10.78.0.0/24", machine.addr))
-    server = namespaces.inside(far, lambda: Echo("far"))
+    server = namespaces.run_in(far, lambda: Echo("far"))
     lab.on_close(server.close)
     await machine.call("start")
     await machine.call("apply", {}, (), {})
@@ -330,9 +330,9 @@ async def test_a_network_is_removed_with_its_last_task(lab: Lab) -> None:
         assert machine.in_task("a", lambda: tcp("10.0.1.11")) == "b 10.0.1.10"
     fabric = machine.paths.run / "network" / "fabric"
     await machine.call("detach", "a")
-    assert "br4097" in namespaces.inside(fabric, _names)
+    assert "br4097" in namespaces.run_in(fabric, _names)
     await machine.call("detach", "b")
-    until(lambda: namespaces.inside(fabric, _names) == {"lo", "up", "local"})
+    until(lambda: namespaces.run_in(fabric, _names) == {"lo", "up", "local"})
 
 
 async def test_two_agents_of_one_machine(lab: Lab) -> None:
@@ -397,7 +397,7 @@ async def test_any_order_of_calls_converges_to_the_desired_state(lab: Lab, seed:
     assert await machine.call("repair") == []
     fabric = machine.paths.run / "network" / "fabric"
     expected = sum(max(len(item.networks), 1) for item in wanted.values())
-    until(lambda: namespaces.inside(fabric, _veths) == expected + 1)
+    until(lambda: namespaces.run_in(fabric, _veths) == expected + 1)
     for item in wanted.values():
         assert machine.in_task(item.id, _has_resolver), item.id
     await _leave(machine)

@@ -81,7 +81,7 @@ async def test_networks_and_running_tasks_follow_the_links_mtu(lab: Lab) -> None
     fabric = machine.paths.run / "network/fabric"
 
     def everything_has(mtu: int) -> bool:
-        inner = set(namespaces.inside(fabric, _mtus).values())
+        inner = set(namespaces.run_in(fabric, _mtus).values())
         return machine.in_task("old", _mtus) == {"eth0": mtu - 50} and inner == {mtu, mtu - 50}
 
     assert everything_has(1500)
@@ -104,7 +104,7 @@ async def test_the_probe_measures_the_mtu_of_a_narrow_path() -> None:
     try:
         await lab.open()
         one, two = lab.machines
-        with closing(namespaces.inside(lab.switch, netlink.Socket)) as switch:
+        with closing(namespaces.run_in(lab.switch, netlink.Socket)) as switch:
             (port,) = (link for link in switch.links() if link.name == two.name)
             switch.run([link_messages.link_mtu(port.index, 1280)])
         seen, _ = await asyncio.gather(

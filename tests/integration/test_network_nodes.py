@@ -256,12 +256,12 @@ async def test_drift_is_repaired(lab: Lab) -> None:
                 ]
             )
 
-    namespaces.inside(one.paths.run / "network" / "fabric", damage)
+    namespaces.run_in(one.paths.run / "network" / "fabric", damage)
     fixed = await one.call("repair")
     assert "nftables rules of the fabric" in fixed and f"add address {vip}/32" in fixed
     assert "link vx4096" in fixed and "delete neighbour 10.0.1.77" in fixed
     assert await one.call("repair") == []
-    namespaces.inside(one.paths.run / "network" / "fabric", lambda: _delete((1 << 26) + 4097))
+    namespaces.run_in(one.paths.run / "network" / "fabric", lambda: _delete((1 << 26) + 4097))
     assert "network br4097" in await one.call("repair")
     assert await one.call("repair") == []
     with echo(two, "web1"), echo(one, "client"):
@@ -297,9 +297,9 @@ async def test_drift_is_repaired_by_itself(lab: Lab, monkeypatch: pytest.MonkeyP
     await machine.call("attach", task("a", net))
     machine.inside(_flush_rules)
     fabric = machine.paths.run / "network" / "fabric"
-    namespaces.inside(fabric, lambda: _delete((1 << 26) + 4097))
+    namespaces.run_in(fabric, lambda: _delete((1 << 26) + 4097))
     await asyncio.to_thread(until, lambda: machine.inside(_host_tables) == "table ip pyswarm_pst\n")
-    await asyncio.to_thread(until, lambda: namespaces.inside(fabric, _plugged))
+    await asyncio.to_thread(until, lambda: namespaces.run_in(fabric, _plugged))
 
 
 def _plugged() -> bool:

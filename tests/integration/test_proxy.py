@@ -315,7 +315,7 @@ async def test_a_request_waits_for_the_first_task(rig):
     routes, app = [plain("shop.test")], await rig.app("web")
     await rig.serve(service("web", routes))
     waiting = asyncio.create_task(rig.seen("shop.test", method="POST", data=b"order"))
-    await until(lambda: rig.proxy._haproxy.ask("show sess").count("be=b1") or waiting.done())
+    await until(lambda: rig.proxy._haproxy.command("show sess").count("be=b1") or waiting.done())
     await rig.serve(service("web", routes, app))
     assert (await waiting)["size"] == 5
 
@@ -380,7 +380,7 @@ async def test_more_routes_and_tasks_than_spare_slots(rig):
     hosts = [f"n{number}.test" for number in range(layout.SPARE_BACKENDS + 1)]
     await rig.serve(service("web", [plain(host) for host in hosts], app))
     assert {(await rig.seen(host))["task"] for host in hosts} == {"web"}
-    apps = [await rig.app(str(number)) for number in range(layout.LEAST_SERVERS + 1)]
+    apps = [await rig.app(str(number)) for number in range(layout.MIN_SERVERS + 1)]
     await rig.serve(service("web", [plain(hosts[0])], *apps))
     assert {(await rig.seen(hosts[0]))["task"] for _ in range(2 * len(apps))} == {app.name for app in apps}
 

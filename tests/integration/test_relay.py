@@ -98,17 +98,17 @@ async def test_a_port_without_a_server_resets(relay: Relay) -> None:
 async def test_many_clients_are_proxied_by_a_helper_process(
     relay: Relay, server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "WITHIN", 60.0)
+    monkeypatch.setattr(module, "BURST_SECONDS", 60.0)
     one, other = free_port(), free_port()
     await relay.serve({("tcp", one): server.target})
     async with asyncio.timeout(60):
         while relay.helper is None:
             assert await ask(one) == b"hello you bye"
-        here = relay.carried
+        here = relay.accepted
         assert {await ask(one) for _ in range(20)} == {b"hello you bye"}
         await relay.serve({("tcp", one): server.target, ("tcp", other): server.target})
         assert await ask(other) == b"hello you bye"
-        assert relay.carried == here, "another process had them"
+        assert relay.accepted == here, "another process had them"
         await relay.serve({("tcp", other): server.target})
         while True:
             with suppress(ConnectionResetError):  # the relay notices the change a moment later
@@ -117,6 +117,6 @@ async def test_many_clients_are_proxied_by_a_helper_process(
                 except ConnectionRefusedError:
                     break
         relay.helper.close()  # as if it had died
-        while relay.carried == here:
+        while relay.accepted == here:
             with suppress(ConnectionResetError):  # the helper's open connections die with it
                 assert await ask(other) == b"hello you bye"

@@ -31,14 +31,14 @@ async def test_oom_kill_is_reported_after_the_cgroup_was_removed(
     runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """systemd removes an empty scope immediately, and conmon then misses the kill."""
-    end = Container._end
+    end = Container._set_exit
 
     def too_late(container: Container, code: int, finished: float) -> None:
         assert cgroups.remove(container.layout, container.record.cgroup)
         (container.bundle / "oom").unlink(missing_ok=True)
         end(container, code, finished)
 
-    monkeypatch.setattr(Container, "_end", too_late)
+    monkeypatch.setattr(Container, "_set_exit", too_late)
     limit = ResourceRequirements(limits=Resources(memory=16 << 20), swap=0)
     greedy = make("/bin/dd", "if=/dev/zero", "of=/dev/null", "bs=64M", "count=1", resources=limit)
     assert (await ended(runtime, await run(runtime, greedy))).oom_killed

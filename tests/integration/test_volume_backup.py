@@ -170,7 +170,7 @@ async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -
 async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node_agent.volumes.restic.STALL", 0.5)
+    monkeypatch.setattr("node_agent.volumes.restic.STALL_TIMEOUT", 0.5)
     backups, repository, data = _volume(tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as server:
         silent = replace(repository, to=f"rest:http://127.0.0.1:{server.getsockname()[1]}/")

@@ -138,7 +138,7 @@ async def test_a_file_that_exists_only_between_two_listings_does_not_stay_in_the
     here.mkdir()
     sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
     with (tmp_path / "archive").open("w+b", buffering=0) as archive:
-        async with sender.making("1") as made:
+        async with sender.prepare_pass("1") as made:
             (here / "journal").touch()
             await sender.write(made, archive)
         (here / "journal").unlink()

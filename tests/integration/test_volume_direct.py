@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.peer_transfer import Direct, ExpectedTransfer, Target
+from node_agent.peer_transfer import ExpectedTransfer, PeerTransfers, Target
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
 from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
@@ -38,27 +38,27 @@ class Pair:
         self.sender = VolumeSender(self.here, directory / "sent")
         self.receiver = VolumeReceiver(self.there, directory / "receiving")
 
-    def _end(self, certs: Path, root: pki.KeyPair, node: str) -> Direct:
+    def _end(self, certs: Path, root: pki.KeyPair, node: str) -> PeerTransfers:
         certs.mkdir()
         own = pki.issue(root, pki.Subject(node, "worker", "cluster"), CLOCK.now())
         for name, content in (("node.key", own.key), ("node.pem", own.cert), ("ca.pem", root.cert)):
             (certs / name).write_bytes(content)
-        return Direct(certs, lambda: ("127.0.0.1", self.port), CLOCK)
+        return PeerTransfers(certs, lambda: ("127.0.0.1", self.port), CLOCK)
 
     async def reach(self, sender: str = "one", node: str = "two") -> ssl.SSLSocket | None:
         to = Target(node=node, at=f"127.0.0.1:{self.port}")
-        return await self.ends[sender].reach(to, "data", "1")
+        return await self.ends[sender].connect(to, "data", "1")
 
     async def take(self, *, whole: bool = True) -> None:
         async with self.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
             await self.receiver.prepare(whole=whole)
-            await self.ends["two"].take(await arrival, self.receiver)
+            await self.ends["two"].receive(await arrival, self.receiver)
 
     async def bring(self, number: str, since: str = "") -> None:
         async with run_concurrently(self.take(whole=not since)) as (taking,):
             connection = await self.reach()
             assert connection is not None
-            async with self.sender.making(number, since) as made:
+            async with self.sender.prepare_pass(number, since) as made:
                 await self.ends["one"].send(connection, self.sender, made)
             await taking
 
@@ -113,7 +113,7 @@ async def test_a_pass_ends_when_its_receiver_is_gone(pair: Pair) -> None:
     async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
-        async with asyncio.timeout(10), pair.sender.making("1") as made:
+        async with asyncio.timeout(10), pair.sender.prepare_pass("1") as made:
             taking.cancel()
             with pytest.raises(Unavailable):
                 await pair.ends["one"].send(connection, pair.sender, made)
@@ -139,7 +139,7 @@ async def test_a_sender_may_connect_before_its_transfer_is_expected(pair: Pair) 
         connection = await pair.reach()
         assert connection is not None
         await asyncio.sleep(0.2)  # for the receiver to read the header line
-        async with run_concurrently(pair.take()) as (taking,), pair.sender.making("1") as made:
+        async with run_concurrently(pair.take()) as (taking,), pair.sender.prepare_pass("1") as made:
             await pair.ends["one"].send(connection, pair.sender, made)
             await taking
     assert await digest(pair.there) == await digest(pair.here)

@@ -36,7 +36,7 @@ class Host:
     def write(self, text: str) -> None:
         """Write to the volume, as a task that mounts it would."""
         VolumeStore(self.root).create(LocalVolume(name="data"))
-        self.copies.taken(["data"], Task(id="t"))
+        self.copies.record_acquired(["data"], Task(id="t"))
         self.file().write_text(text)
 
     def volumes(self) -> list[str]:
@@ -87,7 +87,7 @@ async def test_a_replica_that_is_marked_as_the_last_copy_is_kept_once(tmp_path: 
     assert await _copied(restored, other, "3", "2") == ""
 
 
-@pytest.mark.parametrize(("written", "step"), [(False, "remove_tree"), (True, "VolumeMoves._keep")])
+@pytest.mark.parametrize(("written", "step"), [(False, "remove_tree"), (True, "VolumeMoves._keep_as_volume")])
 async def test_an_interrupted_swap_is_not_undone_by_the_next(
     written: bool, step: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -258,7 +258,7 @@ async def test_after_a_lost_session_the_other_managers_are_tried_first(
 ) -> None:
     """Connecting to a dead machine takes seconds to time out, and the next leader would mark this node down
     meanwhile."""
-    monkeypatch.setattr(module, "LASTED", 0.0)
+    monkeypatch.setattr(module, "MIN_STABLE_SESSION", 0.0)
     async with agent(Manager(managers=("m1", "m2"), refuse=1), tmp_path, monkeypatch) as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert rig.registered == ["m1", "", "m2"]
@@ -267,7 +267,7 @@ async def test_after_a_lost_session_the_other_managers_are_tried_first(
 async def test_sessions_that_fail_immediately_are_retried_with_a_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "LASTED", 60.0)
+    monkeypatch.setattr(module, "MIN_STABLE_SESSION", 60.0)
     async with agent(Manager(refuse=2), tmp_path, monkeypatch, own="own:1") as rig:
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
@@ -286,7 +286,7 @@ async def test_a_machine_that_shuts_down_notifies_the_manager_and_does_not_recon
 ) -> None:
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
         await rig.worker.applied.get()
-        await rig.session.go_down()
+        await rig.session.announce_shutdown()
         assert (rig.manager.sessions, rig.manager.goodbyes) == (2, ["going down"])
         rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.SHUTDOWN)))
         await rig.session.leave()
@@ -450,7 +450,7 @@ async def test_the_outbox_keeps_the_last_status_and_what_changed_meanwhile() -> 
 async def test_a_status_that_is_not_urgent_is_sent_with_the_next_urgent_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "PASSING_BATCH", 3600.0)
+    monkeypatch.setattr(module, "INTERMEDIATE_BATCH", 3600.0)
     outbox = Outbox()
     outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.PREPARING)))
     batch = asyncio.ensure_future(outbox.batch())

@@ -67,7 +67,7 @@ def test_extraction_stays_inside_the_target_directory(tmp_path: Path) -> None:
     assert not (tmp_path / "out").exists()
     with pytest.raises(FileNotFoundError):
         archive_helper.write(str(tmp_path / "nope"), archive, keep=True)
-    with pytest.raises(archive_helper.Refused, match="extraction point is not a directory"):
+    with pytest.raises(archive_helper.HelperError, match="extraction point is not a directory"):
         archive_helper.write(__file__, archive, keep=True)
 
 
@@ -118,7 +118,7 @@ def test_a_file_replaces_a_directory_or_the_reverse_only_if_allowed(tmp_path: Pa
     old, member = tmp_path / "a", tarfile.TarInfo("a")
     member.type = kind
     (old.touch if member.isdir() else old.mkdir)()
-    with pytest.raises(archive_helper.Refused, match="cannot overwrite"):
+    with pytest.raises(archive_helper.HelperError, match="cannot overwrite"):
         archive_helper.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True)
     archive_helper.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True, any_kind=True)
     assert old.is_dir() == member.isdir()

@@ -17,7 +17,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from engine_api.containers import archive_socket
 from engine_api.http import raw_body
-from node_agent.archive.streams import handed_over
+from node_agent.archive.streams import receive_archive
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
 from pyswarm.errors import Invalid, NotFound
 
@@ -67,7 +67,7 @@ def taken(path: Path) -> bytes:
     """Return the data that the agent's archive helper reads from the socket."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(path))
-        with handed_over(connection) as source:
+        with receive_archive(connection) as source:
             return source.read()
 
 
@@ -134,7 +134,7 @@ HEAD = b"PUT /?path=%2Fa HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r
 async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[SimpleNamespace]:
     """Connect to a server whose handler, once `go` is set, lets the archive helper read the request body into `got`."""
     go, lent, got = asyncio.Event(), asyncio.Event(), []
-    real = raw_body.lent
+    real = raw_body.lend_socket
 
     @contextmanager
     def lending(request):
@@ -159,10 +159,10 @@ async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGe
         return web.Response()
 
     monkeypatch.setattr(archive_socket.node_client, "ask", ask)
-    monkeypatch.setattr(raw_body, "lent", lending)
+    monkeypatch.setattr(raw_body, "lend_socket", lending)
     app = web.Application()
     app.router.add_route("*", "/", answer)
-    app.on_response_prepare.append(raw_body.answering)
+    app.on_response_prepare.append(raw_body.reset_recording)
     runner = web.AppRunner(app, handler_cancellation=True)
     await runner.setup()
     ours, theirs = socket.socketpair()

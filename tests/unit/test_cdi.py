@@ -70,7 +70,7 @@ def asking(*requests: DeviceRequest, named: tuple[str, ...] = (), given: tuple[s
     ],
 )
 def test_a_task_gets_the_devices_that_it_requests(task: Task, names: list[str]) -> None:
-    assert cdi.wants(task)
+    assert cdi.wants_devices(task)
     assert [device.name.partition("=")[2] for device in cdi.chosen(task, devices(GPUS))] == names
 
 
@@ -99,8 +99,8 @@ def test_a_device_that_the_node_lacks_is_refused(task: Task, reason: str) -> Non
 
 
 def test_a_task_without_cdi_devices_requests_none() -> None:
-    assert not cdi.wants(asking(named=("/dev/null",)))
-    assert not cdi.wants(Task(id="t", assigned_generic=(GenericResource(kind="gpu", value=2),)))
+    assert not cdi.wants_devices(asking(named=("/dev/null",)))
+    assert not cdi.wants_devices(Task(id="t", assigned_generic=(GenericResource(kind="gpu", value=2),)))
 
 
 def test_two_names_of_one_device_are_one_resource() -> None:

@@ -16,9 +16,9 @@ from pyswarm.clock import SystemClock
 def test_the_display_shows_the_current_step_its_last_line_and_the_time() -> None:
     state = Activity("Building web")
     for line in ("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
-        state.see(line)
+        state.feed(line)
     assert state.lines(75.9, 30) == ["Building web (1:15)", "  stage 2/3, step 2/4: RUN ma…", "  cc a.c"]
-    state.see("STEP 3/4: USER app")
+    state.feed("STEP 3/4: USER app")
     assert state.lines(0, 80)[1:] == ["  step 3/4: USER app"]
 
 

@@ -130,9 +130,11 @@ def test_restart(tmp_path: Path, said: str, condition: str) -> None:
 
 
 def test_dependencies_on_unselected_services_are_dropped(specs: StackSpecs) -> None:
-    (web,) = compose_local.only(specs, ["web"]).services
+    (web,) = compose_local.select_services(specs, ["web"]).services
     assert web.depends_on == ()
-    assert [d.service for d in compose_local.only(specs, ["web", "db"]).services[1].depends_on] == ["shop_db"]
+    assert [
+        d.service for d in compose_local.select_services(specs, ["web", "db"]).services[1].depends_on
+    ] == ["shop_db"]
 
 
 def test_scale_stop_and_start(project: Project, specs: StackSpecs) -> None:
@@ -234,17 +236,17 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     web = _service("web", specs, project)
     up = _task(web, 1, TaskState.RUNNING)
     starting = _task(web, 2, TaskState.STARTING, started_at=5.0)
-    found = compose_wait.standing([web], [up, starting], healthy=False, now=100.0)
+    found = compose_wait.startup_status([web], [up, starting], healthy=False, now=100.0)
     assert (len(found.done), found.waiting, found.failed) == (2, (), ())
-    found = compose_wait.standing([web], [up, starting], healthy=True, now=100.0)
+    found = compose_wait.startup_status([web], [up, starting], healthy=True, now=100.0)
     assert (len(found.done), len(found.waiting)) == (1, 1)
-    found = compose_wait.standing([web], [up], healthy=False, now=100.0)
+    found = compose_wait.startup_status([web], [up], healthy=False, now=100.0)
     assert found.waiting == ("shop_web: no container yet",)
     surplus = replace(_task(web, 3, TaskState.RUNNING), desired_state=TaskState.REMOVE)
-    found = compose_wait.standing([web], [up, starting, surplus], healthy=False, now=100.0)
+    found = compose_wait.startup_status([web], [up, starting, surplus], healthy=False, now=100.0)
     assert found.waiting == ("shop-web-3: stopping",)
     # a task of the previous spec does not count
-    found = compose_wait.standing(
+    found = compose_wait.startup_status(
         [replace(web, spec_version=2)],
         [replace(up, spec=replace(up.spec, runtime="x"))],
         healthy=False,
@@ -252,18 +254,18 @@ def test_progress_counts_done_waiting_and_failed_containers(project: Project, sp
     )
     assert len(found.waiting) == 2
     rejected = _task(web, 2, TaskState.REJECTED, err="no such image: nginx")
-    found = compose_wait.standing([web], [up, rejected], healthy=False, now=100.0)
+    found = compose_wait.startup_status([web], [up, rejected], healthy=False, now=100.0)
     assert found.failed == ("container shop-web-2: no such image: nginx",)
     ended = _task(web, 2, TaskState.COMPLETE, exit_code=0, started_at=1.0)
-    assert compose_wait.standing([web], [up, ended], healthy=False, now=100.0).failed == ()
-    assert compose_wait.standing([web], [up, ended], healthy=True, now=100.0).failed == (
+    assert compose_wait.startup_status([web], [up, ended], healthy=False, now=100.0).failed == ()
+    assert compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0).failed == (
         "container shop-web-2 exited (0)",
     )
     once = {web.spec.name}
-    found = compose_wait.standing([web], [up, ended], healthy=True, now=100.0, completing=once)
+    found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert (len(found.done), found.failed) == (2, ()), "others wait for its end"
     ended = replace(ended, status=replace(ended.status, exit_code=3))
-    found = compose_wait.standing([web], [up, ended], healthy=True, now=100.0, completing=once)
+    found = compose_wait.startup_status([web], [up, ended], healthy=True, now=100.0, completing=once)
     assert found.failed == ("container shop-web-2 exited (3)",)
 
 
@@ -330,9 +332,11 @@ def test_anonymous_volumes_stay_with_their_service(project: Project, specs: Stac
 def test_up_restarts_services_whose_containers_have_exited(project: Project, specs: StackSpecs) -> None:
     web, db = _service("web", specs, project), _service("db", specs, project)
     done = _task(web, 1, TaskState.COMPLETE, exit_code=0, started_at=1.0)
-    assert compose_state.ended(web, [done])
-    assert not compose_state.ended(web, [_task(web, 1, TaskState.RUNNING)])
-    assert not compose_state.ended(db, [_task(db, 1, TaskState.FAILED, exit_code=1, started_at=1.0)])
+    assert compose_state.has_exited_container(web, [done])
+    assert not compose_state.has_exited_container(web, [_task(web, 1, TaskState.RUNNING)])
+    assert not compose_state.has_exited_container(
+        db, [_task(db, 1, TaskState.FAILED, exit_code=1, started_at=1.0)]
+    )
 
 
 def test_log_lines(project: Project, specs: StackSpecs, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
@@ -421,7 +425,7 @@ services:
 def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
     rules = compose_watch.rules(project_of(WATCH, tmp_path))
 
-    def plan(*paths: str) -> list[compose_watch.Work]:
+    def plan(*paths: str) -> list[compose_watch.PendingActions]:
         return compose_watch.plan(rules, [str(tmp_path / path) for path in paths])
 
     api, web = plan("src/a/b.py")
@@ -433,7 +437,7 @@ def test_watch_turns_changed_files_into_actions(tmp_path: Path) -> None:
     (web,) = plan("conf/a.ini")
     assert web.restart and web.copies[0][1] == "/etc/conf/a.ini"
     works = plan("package.json", "conf/a.ini")
-    assert works == [compose_watch.Work(service="web", rebuild=True)]
+    assert works == [compose_watch.PendingActions(service="web", rebuild=True)]
     assert [each.service for each in compose_watch.rules(project_of(WATCH, tmp_path), ["api"])] == ["api"]
 
 
@@ -652,7 +656,7 @@ async def test_the_kill_at_the_end_of_the_grace_period_is_not_missed(
         scope = Scope(client, App(), "shop")
         await scope.refresh()
         ids = [each.id for each in scope.services]
-        async with run_concurrently(compose_wait.until_ended(scope, ids, grace=1.0, verb="Stopped")):
+        async with run_concurrently(compose_wait.wait_until_stopped(scope, ids, grace=1.0, verb="Stopped")):
             await killed.wait()
 
 

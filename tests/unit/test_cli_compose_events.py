@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cli.compose.ps import moment
+from cli.compose.ps import event_action
 from pyswarm.objects import Task, TaskState, TaskStatus
 
 
@@ -13,4 +13,4 @@ def test_start_pause_unpause_and_die_events() -> None:
     paused = replace(runs, status=replace(runs.status, paused=True))
     ended = replace(runs, status=replace(runs.status, state=TaskState.COMPLETE))
     pairs = ((None, runs), (runs, paused), (paused, runs), (paused, ended), (runs, runs))
-    assert [moment(*pair) for pair in pairs] == ["start", "pause", "unpause", "die", ""]
+    assert [event_action(*pair) for pair in pairs] == ["start", "pause", "unpause", "die", ""]

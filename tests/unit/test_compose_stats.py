@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cli.compose.stats import Shares
+from cli.compose.stats import CpuShares
 from pyswarm.objects import ContainerStats
 
 
@@ -11,11 +11,11 @@ def report(at: float, seconds: float) -> ContainerStats:
 
 
 def test_one_report_is_an_average_since_the_start() -> None:
-    assert Shares().share(report(110.0, 5.0), 100.0) == 0.5
+    assert CpuShares().share(report(110.0, 5.0), 100.0) == 0.5
 
 
 def test_later_reports_use_the_difference_and_a_repeated_report_changes_nothing() -> None:
-    shares = Shares()
+    shares = CpuShares()
     shares.share(report(110.0, 5.0), 100.0)
     assert shares.share(report(115.0, 10.0), 100.0) == 1.0
     assert shares.share(report(115.0, 10.0), 100.0) == 1.0
@@ -23,4 +23,4 @@ def test_later_reports_use_the_difference_and_a_repeated_report_changes_nothing(
 
 
 def test_a_report_from_before_the_start_gives_zero() -> None:
-    assert Shares().share(report(99.0, 5.0), 100.0) == 0.0
+    assert CpuShares().share(report(99.0, 5.0), 100.0) == 0.0

@@ -122,9 +122,9 @@ async def test_an_old_file_is_read_again_only_if_it_changed(
         context_sync, "hash_file", lambda path, status: read.append(path) or hash_file(path, status)
     )
     (file := context / "file").write_text("one")
-    monkeypatch.setattr(context_sync, "SETTLED_NS", 10**12)
+    monkeypatch.setattr(context_sync, "MIN_FILE_AGE_NS", 10**12)
     await node.sync(context)
-    monkeypatch.setattr(context_sync, "SETTLED_NS", -(10**9))
+    monkeypatch.setattr(context_sync, "MIN_FILE_AGE_NS", -(10**9))
     await node.sync(context)
     assert read.count(str(file)) == 2, (
         "a file that has just changed may change again within the same timestamp"

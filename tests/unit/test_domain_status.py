@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from engine_api.metrics import Figures, exposition
+from engine_api.metrics import Scrape, exposition
 from pyswarm.api import Empty, InfoResponse, ListRequest, RenewCertificateRequest
 from pyswarm.errors import Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Certificate, Grant
@@ -102,7 +102,7 @@ async def test_a_stack_operator_sees_and_renews_only_their_own_domains() -> None
 async def test_metrics_report_when_a_certificate_expires() -> None:
     async with cluster(*OBJECTS[1:]) as swarm:
         domains = (await swarm.api.domains(Empty(), ROOT)).domains
-    found = samples(exposition(Figures(info=InfoResponse(), domains=domains)).decode())
+    found = samples(exposition(Scrape(info=InfoResponse(), domains=domains)).decode())
     left = (
         value(found, "pyswarm_certificate_expiry_time_seconds", host="old.example.com", source="secret") - NOW
     )

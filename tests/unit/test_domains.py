@@ -12,7 +12,7 @@ from compose.convert import convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.plan import StackState, plan_stack, render_text
-from engine_api.metrics import Figures, exposition
+from engine_api.metrics import Scrape, exposition
 from manager.orchestrator.config_gc import in_use
 from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.proxy_ports import assign, with_proxy_ports
@@ -344,7 +344,7 @@ async def test_each_nodes_requests_become_metrics():
             c.leader.dispatcher.proxies[id] = ProxyReport(routes=(counted,))
         domains = (await c.api.domains(Empty(), ROOT)).domains
         name = c.leader.controller.state.view.hostname("b")
-    found = samples(exposition(Figures(info=InfoResponse(), domains=domains)).decode())
+    found = samples(exposition(Scrape(info=InfoResponse(), domains=domains)).decode())
     labels = {"host": "a.test", "path": "/api", "service_name": "shop_web", "node_name": name}
     assert value(found, "pyswarm_domain_requests_total", **labels) == 5
     assert value(found, "pyswarm_domain_errors_total", **labels, code="5xx") == 2

@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 from engine_api import resumable_streams
-from engine_api.events.object_cache import Memory
+from engine_api.events.object_cache import ObjectCache
 from pyswarm.api import EventMessage, LogMessage, LogsRequest, ObjectBox
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
@@ -92,11 +92,11 @@ async def test_followed_logs_resume_without_duplicate_lines() -> None:
 
 
 def test_events_that_happened_without_a_leader_are_delivered() -> None:
-    memory = Memory()
+    memory = ObjectCache()
     for each in (event("exists", "a"), event("exists", "b"), event("exists", "c")):
         assert memory.messages(each) == []
-    memory.begun = True
-    memory.cut_off()
+    memory.synced = True
+    memory.mark_disconnected()
     seen = [event("exists", "a"), event("exists", "d"), SYNCED, event("remove", "a")]
     told = [(each["Action"], each["Actor"]["ID"]) for one in seen for each in memory.messages(one)]
     assert told == [("create", "d"), ("remove", "b"), ("remove", "c"), ("remove", "a")]

@@ -39,7 +39,7 @@ def installed_from(monkeypatch: pytest.MonkeyPatch, kind: str, **origin: Any) ->
     ],
 )
 def test_pip_downloads_from_the_original_source(origin: dict[str, Any], asked: list[str]) -> None:
-    assert fetching.wanted("2.0", origin)[0] == asked
+    assert fetching.pip_candidates("2.0", origin)[0] == asked
 
 
 def wheel(index: Path, name: str, version: str, needs: str = "", tag: str = "py3-none-any") -> Path:

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from engine_api.containers.free_ports import settled
+from engine_api.containers.free_ports import with_free_ports
 from pyswarm.errors import Conflict, Invalid
 
 
@@ -19,11 +19,11 @@ def test_the_first_free_port_of_a_range() -> None:
         holder.bind(("127.0.0.1", 0))
         first = min(holder.getsockname()[1], 65000)
         taken = holder.getsockname()[1] == first
-        found = settled(_asked(f"{first}-{first + 20}", f"{first}-{first + 20}", "8080"))
+        found = with_free_ports(_asked(f"{first}-{first + 20}", f"{first}-{first + 20}", "8080"))
         ports = [int(each["HostPort"]) for each in found["PortBindings"]["80/tcp"]]
         assert first + taken <= ports[0] < ports[1] <= first + 20 and ports[2] == 8080
         if taken:
             with pytest.raises(Conflict, match="are in use"):
-                settled(_asked(f"{first}-{first}"))
+                with_free_ports(_asked(f"{first}-{first}"))
     with pytest.raises(Invalid, match="not a valid port range"):
-        settled(_asked("9-8"))
+        with_free_ports(_asked("9-8"))

@@ -120,6 +120,9 @@ def test_the_base_images_are_read_from_the_dockerfile_in_the_archive(tmp_path):
         entry = tarfile.TarInfo("Dockerfile")
         entry.size = len(text)
         archive.addfile(entry, io.BytesIO(text))
-    assert bases.named_by(replace(BUILD, args={"BASE": "two"}), tmp_path / "context") == ["two", "tools"]
-    assert bases.named_by(replace(BUILD, dockerfile="other"), tmp_path / "context") == []
-    assert bases.named_by(BUILD, tmp_path / "a context behind a URL has no archive") == []
+    assert bases.referenced_images(replace(BUILD, args={"BASE": "two"}), tmp_path / "context") == [
+        "two",
+        "tools",
+    ]
+    assert bases.referenced_images(replace(BUILD, dockerfile="other"), tmp_path / "context") == []
+    assert bases.referenced_images(BUILD, tmp_path / "a context behind a URL has no archive") == []

@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 
 from cli.machine import doctor
-from cli.machine.doctor import of_cluster, ways
+from cli.machine.doctor import cluster_findings, required_ports
 from manager.scheduler.filters import Static, ready
 from node_agent.health import checks, facts, nameservers
-from node_agent.health.facts import Disk, MachineState, Way, _version
+from node_agent.health.facts import ConnectionTest, Disk, MachineState, _version
 from node_agent.health.store import Store, read
 from pyswarm.objects import Finding, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
 
@@ -28,7 +28,7 @@ WELL = MachineState(
     certificate_since=980 * DAY,
     certificate_until=1_070 * DAY,
     nameservers=("10.0.0.1",),
-    ways=(Way(name="m1", address="10.0.0.1", port=2378),),
+    ways=(ConnectionTest(name="m1", address="10.0.0.1", port=2378),),
 )
 
 
@@ -65,9 +65,14 @@ def test_a_healthy_machine_has_no_findings() -> None:
         ({"store": Store(leads=False)}, "etcd", False, "no leader"),
         ({"store": Store(size=9 * GIB, quota=10 * GIB)}, "etcd", False, "9GiB of a quota of 10GiB"),
         ({"store": Store(slow=0.5)}, "etcd", False, "50% of etcd's writes"),
-        ({"ways": (Way(name="m1", address="a", port=1, error="refused"),)}, "ports", False, "refuses"),
         (
-            {"ways": (Way(name="m1", address="a", port=1, error="no answer"),)},
+            {"ways": (ConnectionTest(name="m1", address="a", port=1, error="refused"),)},
+            "ports",
+            False,
+            "refuses",
+        ),
+        (
+            {"ways": (ConnectionTest(name="m1", address="a", port=1, error="no answer"),)},
             "ports",
             False,
             "not answer at a:1",
@@ -101,9 +106,9 @@ def test_unresponsive_nameservers_are_detected() -> None:
 
         thread = threading.Thread(target=answer)
         thread.start()
-        assert nameservers.silent(["127.0.0.1"], port) == []
+        assert nameservers.unresponsive(["127.0.0.1"], port) == []
         thread.join()
-    assert nameservers.silent(["127.0.0.1"], port) == ["127.0.0.1"], "nobody listens any more"
+    assert nameservers.unresponsive(["127.0.0.1"], port) == ["127.0.0.1"], "nobody listens any more"
 
 
 def test_etcds_state_is_read_from_its_metrics() -> None:
@@ -121,7 +126,7 @@ etcd_disk_wal_fsync_duration_seconds_count 100
 
 def test_facts_are_gathered_from_this_machine() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
-        here = Way(name="here", address="127.0.0.1", port=server.getsockname()[1])
+        here = ConnectionTest(name="here", address="127.0.0.1", port=server.getsockname()[1])
         found = facts.gather(None, 5.0, 3.0, [here])
     assert (found.clock_offset, found.ways) == (2.0, (here,))
     assert found.disks[0].size > found.disks[0].free > 0
@@ -154,10 +159,10 @@ def test_findings_that_compare_all_nodes() -> None:
         node("b", "unreachable", engine_version="1"),
         node("c", engine_version="2"),
     ]
-    assert [f.check for f in of_cluster(nodes)] == ["managers", "managers", "versions"]
-    tried = [(way["name"], way["port"]) for way in ways(nodes[2], nodes)]
+    assert [f.check for f in cluster_findings(nodes)] == ["managers", "managers", "versions"]
+    tried = [(way["name"], way["port"]) for way in required_ports(nodes[2], nodes)]
     assert tried == [("a", 2378), ("a", 2377), ("b", 2378), ("b", 2377)]
-    assert list(of_cluster([node("a", "reachable", engine_version="1")])) == []
+    assert list(cluster_findings([node("a", "reachable", engine_version="1")])) == []
 
 
 def test_a_report_with_problems_ends_with_their_count() -> None:

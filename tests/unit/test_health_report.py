@@ -23,7 +23,7 @@ async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
         return [(each.check, each.severe) for each in standing.findings()]
 
     monkeypatch.setattr(facts, "gather", gather)
-    monkeypatch.setattr(facts, "at_hand", lambda *_: well)
+    monkeypatch.setattr(facts, "gather_cheap", lambda *_: well)
     standing = HealthMonitor(
         lambda: NodeConfig(node_id="n", cluster_id="c"),
         SimpleNamespace(now=lambda: now, monotonic=lambda: now),

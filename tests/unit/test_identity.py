@@ -22,7 +22,7 @@ from manager.leader_proxy import LeaderProxy
 from manager.orchestrator.rotation import settled
 from manager.store import Put
 from node_agent import identity as module
-from node_agent.identity import Identity, keep_known, wanted_role, with_trust
+from node_agent.identity import Identity, reconnect_on_trust_change, wanted_role, with_trust
 from pyswarm.api import IssueResponse, RenewRequest, RotateCARequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied, Unavailable
@@ -272,7 +272,7 @@ async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
 ) -> None:
     """The node trusts both roots and reports that its etcd does not. Its manager is then killed, and etcd restarts with
     both roots. All this happens between two of the agent's checks."""
-    monkeypatch.setattr(module, "KNOWN_PERIOD", 0.05)
+    monkeypatch.setattr(module, "TRUST_REPORT_PERIOD", 0.05)
     rotating = ca.authority.begin_rotation(ca.cluster, RotateCARequest())
     rotation = rotating.root_ca.rotation
     assert rotation is not None
@@ -280,7 +280,7 @@ async def test_a_quick_etcd_restart_with_the_new_root_is_still_reported(
     config.store_roots.parent.mkdir()
     config.store_roots.write_bytes(config.cert("ca.pem"))
     session = Registered(config)
-    work = asyncio.ensure_future(keep_known(session, lambda: config))  # type: ignore[arg-type]
+    work = asyncio.ensure_future(reconnect_on_trust_change(session, lambda: config))  # type: ignore[arg-type]
     await asyncio.sleep(0)
 
     def told() -> bool:

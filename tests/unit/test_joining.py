@@ -49,7 +49,7 @@ async def admitted(manager: Manager) -> IssueResponse:
     try:
         token = pki.join_token(ROOT.cert.decode(), pki.new_token_secret())
         options = JoinOptions(token=token, remote=f"127.0.0.1:{port}")
-        admission = await joining._admitted(  # pyright: ignore[reportPrivateUsage]
+        admission = await joining._request_admission(  # pyright: ignore[reportPrivateUsage]
             "127.0.0.1", port, pki.parse_token(token), options, "127.0.0.1"
         )
         return admission.answer

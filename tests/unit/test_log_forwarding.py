@@ -17,7 +17,7 @@ import pytest
 from node_agent.interfaces import LogLine, Paths
 from node_agent.logs import forwarding
 from node_agent.logs.forwarding import Forwarder, origin
-from node_agent.logs.joining import LONGEST, LineJoiner
+from node_agent.logs.joining import MAX_LINE, LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import (
     Sink,
@@ -139,7 +139,7 @@ def test_tags_and_extra_fields_match_dockers() -> None:
 
 def test_only_very_long_lines_are_split_and_their_parts_are_marked() -> None:
     joiner = LineJoiner()
-    pieces = [b"x" * (LONGEST // 2)] * 3 + [b"y\n", b"next\n"]
+    pieces = [b"x" * (MAX_LINE // 2)] * 3 + [b"y\n", b"next\n"]
     (head, first), (tail, second), (_, whole) = filter(
         None, (joiner.add(replace(LINE, data=d)) for d in pieces)
     )

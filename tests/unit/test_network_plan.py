@@ -113,7 +113,10 @@ def test_an_encrypted_network_uses_the_tunnel_and_a_smaller_mtu() -> None:
     assert (found.vxlan, found.mtu, found.encrypted) == ("wx4097", 1370, True)
     assert found.tunnel_ends == {HERE: "h", THERE: "t"}
     assert overlay.overlay_mtu(secret.network, replace(NODE, addr="2001:db8::1")) == 1500 - 96 - 70
-    assert (overlay.unreached(secret, NODE), overlay.unreached(plain, NODE)) == (["192.0.2.3"], ())
+    assert (overlay.unreachable_peers(secret, NODE), overlay.unreachable_peers(plain, NODE)) == (
+        ["192.0.2.3"],
+        (),
+    )
 
 
 def test_a_dual_stack_network_has_ipv4_and_ipv6_rules() -> None:
@@ -487,9 +490,11 @@ def test_transit_addresses_differ_by_prefix_and_avoid_metadata() -> None:
 
 
 def test_interfaces_keep_their_position_when_networks_are_added_or_removed() -> None:
-    assert interfaces.places(("a", "b"), ["b", "c"]) == ("c", "b"), "a new one takes the place that is free"
-    assert interfaces.places(("a", "b"), ["b"]) == (interfaces.NOWHERE, "b")
-    assert interfaces.places((interfaces.NOWHERE, "b"), ["b", "c", "d"]) == ("c", "b", "d")
+    assert interfaces.interface_order(("a", "b"), ["b", "c"]) == ("c", "b"), (
+        "a new one takes the place that is free"
+    )
+    assert interfaces.interface_order(("a", "b"), ["b"]) == (interfaces.NOWHERE, "b")
+    assert interfaces.interface_order((interfaces.NOWHERE, "b"), ["b", "c", "d"]) == ("c", "b", "d")
 
 
 def test_a_link_alias_resolves_only_for_its_own_task() -> None:

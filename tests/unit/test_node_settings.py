@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from cli.commands.node_settings import changes
-from node_agent.commands.settings import Settings, _checked, shown
+from node_agent.commands.settings import Settings, _validate, visible_settings
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
 from pyswarm.images.access import RegistryAccess
@@ -59,7 +59,7 @@ NOTHING: dict[str, Any] = {
 )
 def test_flags_change_only_their_own_setting(given: dict[str, Any], found: dict[str, Any]) -> None:
     assert changes({**NOTHING, **given}, PRESENT) == found
-    assert set(_checked(found)) == set(found), "the node takes it"
+    assert set(_validate(found)) == set(found), "the node takes it"
 
 
 def test_removing_a_missing_value_is_an_error() -> None:
@@ -82,7 +82,7 @@ def test_removing_a_missing_value_is_an_error() -> None:
 )
 def test_a_node_refuses_other_settings(bad: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
-        _checked(bad)
+        _validate(bad)
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_a_kind_of_resource_keeps_all_of_its_names() -> None:
 
 
 def test_a_proxys_password_is_not_shown(tmp_path: Path) -> None:
-    settings = shown(replace(config(tmp_path), http_proxy="http://bob:p@ss@proxy:3128"))
+    settings = visible_settings(replace(config(tmp_path), http_proxy="http://bob:p@ss@proxy:3128"))
     assert settings["http_proxy"] == "http://bob:***@proxy:3128"
 
 

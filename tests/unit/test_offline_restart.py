@@ -29,7 +29,7 @@ class Offline(Bench):
 
 @pytest.fixture
 def bench(tmp_path, monkeypatch):
-    monkeypatch.setattr(offline_restart, "SHORTEST_WAIT", 0.01)
+    monkeypatch.setattr(offline_restart, "MIN_WAIT", 0.01)
     return Offline(tmp_path)
 
 

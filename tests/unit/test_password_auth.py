@@ -21,7 +21,7 @@ from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
 from web.app import application
 from web.auth import highest
-from web.main import Silent, anywhere
+from web.main import IdleConnections, any_host
 from web.password_auth import PasswordAuth
 
 PASSWORD = "correct horse battery"
@@ -45,7 +45,7 @@ async def page(directory):
                 spec = ServiceSpec(name=f"{stack}_web", labels={STACK_LABEL: stack}, task=task)
                 await client.create(spec, resolve_image="never")
             clock = SystemClock()
-            server = TestServer(application(PasswordAuth(client, clock), clock, anywhere))
+            server = TestServer(application(PasswordAuth(client, clock), clock, any_host))
             async with TestClient(server) as http:
                 origin = str(http.make_url("/")).rstrip("/")
 
@@ -160,14 +160,14 @@ async def test_a_connection_that_sends_no_request_is_closed():
 
     app = web.Application()
     app.router.add_get("/", hello)
-    silent = Silent(app)
+    silent = IdleConnections(app)
     async with TestServer(app) as server, TestClient(server) as http:
         assert server.runner is not None
         reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
         assert await (await http.get("/")).text() == "hello"
         for _ in range(2):
             assert not reader.at_eof()
-            silent.end(server.runner.server)
+            silent.close_idle(server.runner.server)
         assert await reader.read() == b""
         writer.close()
         assert len(server.runner.server.connections) == 1, "who has asked stays"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from engine_api.metrics import Figures, exposition
+from engine_api.metrics import Scrape, exposition
 from manager.dispatcher.registration import believed
 from manager.scheduler import filters
 from node_agent.task.lifecycle import Health, unhealthy_error
@@ -213,7 +213,7 @@ def test_a_crash_loop_counts_from_its_first_failure() -> None:
 def test_metrics_report_the_reason_code() -> None:
     stage, _ = played("create web image=a memory=100", "create db image=a")
     view = stage.view
-    figures = Figures(
+    figures = Scrape(
         info=InfoResponse(),
         nodes=list(view.nodes()),
         services=list(view.services()),

@@ -12,7 +12,7 @@ import grpc.aio
 import pytest
 
 from engine_api import response_cache
-from engine_api.response_cache import RememberingStub
+from engine_api.response_cache import CachingStub
 from manager.control.auth.authorization import Guard
 from manager.store import Put
 from pyswarm.client import Client
@@ -52,7 +52,7 @@ async def engine_of(directory) -> AsyncGenerator[Engine]:
         add_service(server, "Control", Guard(leader.control, leader.controller, SystemClock()), counted)
         await server.start()
         try:
-            stub = RememberingStub(target, SharedRevision(revision.descriptor))
+            stub = CachingStub(target, SharedRevision(revision.descriptor))
             async with Client(target, stub=stub) as client:
                 engine = Engine(leader, client, revision)
                 yield engine
@@ -126,7 +126,7 @@ async def test_cached_responses_are_not_shared_between_users(tmp_path):
 
 
 async def test_long_lists_are_not_cached(tmp_path, monkeypatch):
-    monkeypatch.setattr(response_cache, "KEPT", 2)
+    monkeypatch.setattr(response_cache, "MAX_OBJECTS", 2)
     async with engine_of(tmp_path) as engine:
         await engine.leader.put(task("t2", "m1"), task("t3", "m1"))
         assert await engine.tasks() == await engine.tasks() == ["t1", "t2", "t3"]

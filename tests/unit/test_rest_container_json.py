@@ -227,7 +227,7 @@ def test_clients_can_compute_a_cpu_percentage_from_two_samples() -> None:
 def test_filters(pairs: list[tuple[str, str]], found: int) -> None:
     entries = [Container(task=TASK), Container(task=replace(_ended(3), id="a" * 25))]
     networks = {"net1": NET}
-    chosen = container_filters.chosen(entries, lambda each: view.traits(each, networks, {}), pairs)
+    chosen = container_filters.chosen(entries, lambda each: view.filter_attributes(each, networks, {}), pairs)
     assert len(chosen) == found
 
 

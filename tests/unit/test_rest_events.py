@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from engine_api.events.object_cache import Memory
+from engine_api.events.object_cache import ObjectCache
 from engine_api.events.to_json import Watched, checked, messages, passes, watched
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.errors import Invalid
@@ -96,7 +96,7 @@ def test_kill_is_sent_when_a_container_is_told_to_stop_and_only_then() -> None:
 def test_an_agent_gets_only_the_container_events_of_its_node(node: str, seen: bool) -> None:
     task = at(TaskState.RUNNING, started_at=1.0)
     event = EventMessage(action="create", time=12.5, kind="task", id=task.id, object=ObjectBox(task=task))
-    assert bool(Memory(node).messages(event)) == seen
+    assert bool(ObjectCache(node).messages(event)) == seen
 
 
 def test_a_container_removed_with_its_service_gets_die_before_destroy() -> None:

@@ -9,7 +9,7 @@ from aiohttp import web
 from prometheus_client.parser import text_string_to_metric_families
 
 from engine_api.http.request import Backend
-from engine_api.metrics import Figures, exporting, exposition
+from engine_api.metrics import Scrape, exporting, exposition
 from pyswarm.api import InfoResponse
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
@@ -48,7 +48,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
         failed_probes=2,
     )
     gone = ContainerStats(task_id="gone", memory=1)
-    figures = Figures(
+    figures = Scrape(
         info=InfoResponse(node_id=NODE1, is_leader=True),
         nodes=[each for each in objects if isinstance(each, Node)],
         services=[each for each in objects if isinstance(each, Service)],

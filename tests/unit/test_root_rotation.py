@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.commands.trust import progress, shown
+from cli.commands.trust import format_rotation, progress
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import signer_of, trust_of
@@ -255,7 +255,7 @@ def test_progress_counts_certificates_then_roots(cluster: Cluster, rotating: Clu
         ("c",),
         False,
     )
-    text = shown(begun)
+    text = format_rotation(begun)
     assert f"desired root digest: {pki.root_digest(new)}" in text
     assert "1/3 nodes" in text and "0/3 nodes" in text
     assert "waiting for c, which is down" in text

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cli.output.screen import coloured, fitted
+from cli.output.screen import coloured, fit_to_width
 from cli.output.table import aligned
 
 NODES = [
@@ -14,16 +14,16 @@ NODES = [
 
 
 def test_ids_are_shortened_first() -> None:
-    wide, narrow = aligned(NODES), aligned(fitted(NODES, 70))
+    wide, narrow = aligned(NODES), aligned(fit_to_width(NODES, 70))
     assert max(map(len, wide.splitlines())) > 70 >= max(map(len, narrow.splitlines()))
     assert "2zn1cddex0py * " in narrow
-    assert fitted(NODES, 200) == NODES
+    assert fit_to_width(NODES, 200) == NODES
 
 
 def test_long_texts_are_truncated_and_names_are_kept() -> None:
     name = "a_long_name_of_a_service"
     table = ["ID\tNAME\tIMAGE\tERROR\tPORTS", f"1\t{name}\t{'i' * 60}\t{'e' * 50}\t", "2\tweb\timage\t\t"]
-    shown = aligned(fitted(table, 80), 1).splitlines()
+    shown = aligned(fit_to_width(table, 80), 1).splitlines()
     assert max(map(len, shown)) <= 80
     assert shown[0].split() == ["ID", "NAME", "IMAGE", "ERROR"], "there are no ports"
     assert name in shown[1]
@@ -37,7 +37,7 @@ def test_a_row_that_does_not_fit_is_wrapped() -> None:
         f"{'1' * 25}\t{name}\t{image}\tworker-eu-central-1a-07\tRunning\tRunning 2 minutes ago\t",
         f"{'2' * 25}\t{name}\t{image}\tworker-eu-central-1a-07\tShutdown\tFailed 3 minutes ago\tnon-zero exit (1)",
     ]
-    shown = aligned(fitted(table, 80), 1).splitlines()
+    shown = aligned(fit_to_width(table, 80), 1).splitlines()
     assert max(map(len, shown)) <= 80
     assert any(line.startswith(f"{'1' * 12} {name}") for line in shown), "names stay whole"
     told = " ".join(shown)

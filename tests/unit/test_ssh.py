@@ -59,7 +59,7 @@ def test_a_socket_directory_that_others_can_use_is_refused(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
-    monkeypatch.setattr(connection, "_LONGEST_DIRECTORY", 1000)
+    monkeypatch.setattr(connection, "_MAX_DIRECTORY_LENGTH", 1000)
     connection.socket_directory().chmod(0o777)
     with pytest.raises(Invalid, match="not a private directory"):
         connection.socket_directory()
@@ -125,9 +125,9 @@ def test_each_check_names_its_problem(facts: Facts, problem: str) -> None:
 
 def test_a_node_keeps_its_version_and_its_ports() -> None:
     installed = replace(FRESH, program="/opt/pyswarm/bin/pyswarm", version="0.2.0")
-    assert checks.needs_program(installed, "1.0") and not checks.needs_program(installed, "0.2.0")
+    assert checks.needs_install(installed, "1.0") and not checks.needs_install(installed, "0.2.0")
     node = replace(installed, member=Membership("c", "n", "manager"), listening=frozenset({2377}))
-    assert not checks.needs_program(node, "1.0")
+    assert not checks.needs_install(node, "1.0")
     assert not list(checks.problems(node, "1.0", [2377]))
 
 

@@ -79,7 +79,7 @@ def test_a_request_that_is_too_large_goes_through_grpc(manager: CliManager) -> N
 
     with pytest.raises(NotUnderstood):
         both(manager, work)
-    assert App(run_dir=manager.run_dir).run_at_once(work).configs == ()
+    assert App(run_dir=manager.run_dir).run_sync(work).configs == ()
 
 
 @pytest.mark.parametrize(

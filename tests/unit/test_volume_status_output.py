@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from cli.commands.events import event_attributes
-from engine_api.metrics import Figures, exposition
+from engine_api.metrics import Scrape, exposition
 from pyswarm.api import EventMessage, InfoResponse, ObjectBox
 from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
 from pyswarm.remote.volumes import Copy
@@ -19,7 +19,7 @@ FAILED = replace(DATA, backups=VolumeBackups(trouble="full"))
 
 
 def test_metrics():
-    found = samples(exposition(Figures(info=InfoResponse(), volumes=[FAILED])).decode())
+    found = samples(exposition(Scrape(info=InfoResponse(), volumes=[FAILED])).decode())
     assert [value(found, "pyswarm_volume_failing", kind=kind) for kind in ("backup", "copy")] == [1, 0]
     assert value(found, "pyswarm_volume_saved_time_seconds", kind="copy") == 5.0
 

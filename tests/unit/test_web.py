@@ -94,7 +94,7 @@ async def following_state(page):
 
 
 async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_expires(tmp_path, monkeypatch):
-    monkeypatch.setattr(state, "INVITED", 0.2)
+    monkeypatch.setattr(state, "SIGN_IN_TIMEOUT", 0.2)
     async with page_over(tmp_path, NODE, signed_in=False) as page:
         app, owner = page.http.server.app, page.auth.owner
         watch = app[state.KEY].of(owner)

@@ -107,5 +107,5 @@ async def test_only_the_web_uis_own_files_are_served(tmp_path):
 
 
 def test_the_local_web_ui_accepts_only_loopback_host_names():
-    assert all(map(csrf.here, ("localhost", "127.0.0.1", "::1")))
-    assert not any(map(csrf.here, ("", "localhost.evil.example", "10.0.0.1")))
+    assert all(map(csrf.loopback_only, ("localhost", "127.0.0.1", "::1")))
+    assert not any(map(csrf.loopback_only, ("", "localhost.evil.example", "10.0.0.1")))

@@ -123,7 +123,7 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
 
 
 async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(deploying, "MOST_BYTES", 1_000)
+    monkeypatch.setattr(deploying, "MAX_BYTES", 1_000)
     async with page_over(tmp_path) as page:
         for body, words in (
             ({}, "no file"),
@@ -139,5 +139,5 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
 
 def test_the_virtual_project_directory_is_never_shown() -> None:
     found = deploying.load(deploying.Submission("s", "a/b.yml", {"a/b.yml": b"include: [../c.yml]"}))
-    assert deploying.HERE.strip("/") not in str(found.serialized)
+    assert deploying.UPLOAD_DIR.strip("/") not in str(found.serialized)
     assert found.serialized["missing"] == ["c.yml"]

@@ -68,7 +68,7 @@ async def test_paged_history_has_every_line_exactly_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One task writes bursts with the same timestamp, one writes occasionally, and one hardly ever."""
-    monkeypatch.setattr(logs, "PAGE", 60)
+    monkeypatch.setattr(logs, "PAGE_SIZE", 60)
     rng = random.Random(5)
     lines, nanos = [], 0
     for number in range(1_200):

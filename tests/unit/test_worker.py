@@ -15,7 +15,7 @@ import pytest
 
 from node_agent.interfaces import Paths
 from node_agent.task.context import WorkerOptions
-from node_agent.task.lifecycle import Stopping
+from node_agent.task.lifecycle import StopOverrides
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.preparation import generic_resources
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
@@ -216,7 +216,7 @@ async def test_a_job_completes(bench: Bench) -> None:
 async def test_an_agent_that_runs_out_of_resources_fails_no_task(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    bench.options = replace(bench.options, lack_pause=0.001)
+    bench.options = replace(bench.options, resource_retry_delay=0.001)
     wants = dict.fromkeys(("wait", "probe", "delete"), 3)
 
     def wanting(name: str) -> None:
@@ -742,7 +742,7 @@ async def test_a_restart_in_place_keeps_the_task(bench: Bench) -> None:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
         bench.machine.journal.clear()
-        await worker.restart("t1", Stopping(grace=0.01))
+        await worker.restart("t1", StopOverrides(grace=0.01))
         assert bench.machine.journal == ["kill t1 SIGTERM", "delete t1", "create t1", "start t1"]
         again = bench.last("t1")
         assert again.state == S.RUNNING and again.message == "restarted"
@@ -766,7 +766,7 @@ async def test_no_log_line_is_older_than_the_containers_start_time(bench: Bench,
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         first = await bench.reaches("t1", S.RUNNING)
-        await worker.restart("t1", Stopping(grace=0.01))
+        await worker.restart("t1", StopOverrides(grace=0.01))
         assert first.started_at <= first_words[0] < bench.last("t1").started_at <= first_words[1]
 
 
@@ -791,7 +791,7 @@ async def test_a_stop_during_a_restart_waits_for_the_restart(bench: Bench) -> No
     async with bench.agent() as worker:
         await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
         await bench.reaches("t1", S.RUNNING)
-        restarting = asyncio.create_task(worker.restart("t1", Stopping(grace=0.2)))
+        restarting = asyncio.create_task(worker.restart("t1", StopOverrides(grace=0.2)))
         await bench.until(lambda: bench.happened("kill t1 SIGTERM"))
         await worker.apply(
             delta(replace(task(image="deaf", stop_grace_period=0.05), desired_state=S.SHUTDOWN))
@@ -805,7 +805,7 @@ async def test_a_restart_that_races_with_an_exit_is_refused_or_completed(bench: 
     async with bench.agent() as worker:
         await worker.apply(full(task()))
         await bench.reaches("t1", S.RUNNING)
-        restarting = asyncio.create_task(worker.restart("t1", Stopping(grace=0.2)))
+        restarting = asyncio.create_task(worker.restart("t1", StopOverrides(grace=0.2)))
         bench.machine.exit("t1", 1)
         with pytest.raises(NotFound, match="has ended"):
             await restarting

@@ -1,4 +1,5 @@
-"""Translate a Dockerfile with BuildKit's semantics into one that gives the same image on every supported buildah. Pure.
+"""Translate a Dockerfile with BuildKit's semantics into one that gives the same image on every supported buildah. Does
+no I/O.
 
 tests/builds compares the results with BuildKit's.
 """

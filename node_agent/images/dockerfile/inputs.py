@@ -50,7 +50,7 @@ class Option:
     name: str
 
 
-class Missing(Exception):
+class MissingInput(Exception):
     """Interrupts a translation that needs another input."""
 
     def __init__(self, key: Image | Contents | Option) -> None:
@@ -73,7 +73,7 @@ class Inputs:
 
 
 def require(known: Mapping[_K, _V], key: _K) -> _V:
-    """Return an input, or raise Missing."""
+    """Return an input, or raise MissingInput."""
     if key not in known:
-        raise Missing(key)
+        raise MissingInput(key)
     return known[key]

@@ -57,7 +57,7 @@ class Translation:
         steps, number = self.stages[int(found[2] or 1) - 1], int(found[3])
         if not 0 < number <= len(steps):
             return None
-        done, total = (self.skipped + shown(part) for part in (steps[:number], steps))
+        done, total = (self.skipped + count_user_steps(part) for part in (steps[:number], steps))
         original = steps[number - 1].original
         return f"{self.heading or found[1] or ''}STEP {done}/{total}: {original}" if original else ""
 
@@ -68,7 +68,7 @@ class Translation:
         return text
 
 
-def shown(steps: Sequence[Step]) -> int:
+def count_user_steps(steps: Sequence[Step]) -> int:
     """Return how many of the steps the user wrote, as opposed to those that the translation added."""
     return sum(1 for step in steps if step.original)
 

@@ -8,7 +8,14 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from node_agent.images.dockerfile.output import CONTEXT, STAGE, Step, Translation, shown, stage_name
+from node_agent.images.dockerfile.output import (
+    CONTEXT,
+    STAGE,
+    Step,
+    Translation,
+    count_user_steps,
+    stage_name,
+)
 from pyswarm.images.dockerfiles import mount_fields, sources
 from pyswarm.images.instructions import Instruction, instructions
 
@@ -106,5 +113,5 @@ def resumed(
             [Step(f"FROM {image} AS {stage_name(number)}"), *arguments, *rest],
         ],
         heading=heading(translation, number),
-        skipped=shown(before),
+        skipped=count_user_steps(before),
     )

@@ -15,7 +15,15 @@ from dataclasses import replace
 from itertools import zip_longest
 from typing import Literal
 
-from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Missing, Option, require
+from node_agent.images.dockerfile.inputs import (
+    BaseImage,
+    Contents,
+    Image,
+    Inputs,
+    MissingInput,
+    Option,
+    require,
+)
 from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation, stage_name
 from node_agent.images.dockerfile.run import add_file, one_line_script, translate_run
 from node_agent.images.dockerfile.stage import Stage
@@ -40,7 +48,7 @@ def translate(text: str, request: BuildImage, node_platform: str, inputs: Inputs
     missing = None
     try:
         translator.run()
-    except Missing as needed:
+    except MissingInput as needed:
         missing = needed.key
     return Translation(
         stages=[stage.steps for stage in translator.stages],
@@ -58,8 +66,8 @@ class _Translator:
         self._node = node
         self._platform = next(iter(request.platforms), node)
         automatic = {**_platform_arguments("BUILD", node), **_platform_arguments("TARGET", self._platform)}
-        self._given = {**automatic, **request.args}
-        self._globals = global_arguments(parsed, self._given)
+        self._arguments = {**automatic, **request.args}
+        self._globals = global_arguments(parsed, self._arguments)
         self._blocks = _split(parsed)
         self._names = [_stage_name(block[0], number) for number, block in enumerate(self._blocks)]
         self._needed: set[int] = set()
@@ -88,7 +96,7 @@ class _Translator:
             if number not in self._needed:  # an empty stage keeps the numbering
                 self.stages.append(Stage(name=str(number), steps=[Step("FROM scratch")]))
                 continue
-            stage = self._begin(start, self._names[number])
+            stage = self._start_stage(start, self._names[number])
             triggers, stage.triggers = stage.triggers, []
             todo = [*(replace(each, onbuild=False) for each in triggers), *body]
             for each, following in zip(todo, [*todo[1:], None], strict=False):
@@ -121,7 +129,7 @@ class _Translator:
                     elif (found := self._find(expand(name, self._globals, each.escape), number)) is not None:
                         self._needed.add(found)
 
-    def _begin(self, start: Instruction, name: str) -> Stage:
+    def _start_stage(self, start: Instruction, name: str) -> Stage:
         base = expand(start.words[0], self._globals, start.escape)
         if not base:
             raise Invalid(f"{start.text}: the base image's name is empty: give the argument a value")
@@ -160,7 +168,7 @@ class _Translator:
             self._image(name, self._platform, "files").id if place.startswith("docker-image://") else name
         ), None
 
-    def _mounted(self, name: str, path: str) -> tuple[str, str]:
+    def _mount_input(self, name: str, path: str) -> tuple[str, str]:
         reference, number = self._source(name) if name else ("", None)
         if number is None:
             return reference, require(
@@ -197,7 +205,7 @@ class _Translator:
             case "ENV" | "LABEL":
                 yield _assignments(each, stage)
             case "RUN":
-                yield translate_run(each, stage, self._mounted, self.files)
+                yield translate_run(each, stage, self._mount_input, self.files)
             case "COPY" | "ADD":
                 yield from self._copy(each, stage)
             case "WORKDIR":
@@ -226,8 +234,8 @@ class _Translator:
 
     def _argument(self, stage: Stage, word: str) -> str:
         name, equals, default = word.partition("=")
-        value = self._given.get(
-            name, stage.expand(default) if equals and name not in self._given else self._globals.get(name)
+        value = self._arguments.get(
+            name, stage.expand(default) if equals and name not in self._arguments else self._globals.get(name)
         )
         if value is None:
             return f"ARG {stage.quote(name)}"
@@ -236,7 +244,7 @@ class _Translator:
         return line
 
     def _declare(self, stage: Stage, name: str, value: str) -> str:
-        if name in self._given:
+        if name in self._arguments:
             self.passed[name] = value
             return f"ARG {name}"
         return f"ARG {name}={stage.quote(value)}"

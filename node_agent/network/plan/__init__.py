@@ -17,4 +17,4 @@ attaching a task needs no new rule.
 - Connections that came in through the transit are marked, and their replies leave through it regardless of
   the client's address.
 
-Pure: no clock, I/O or randomness."""
+The package does no I/O and uses no clock or randomness."""

@@ -162,13 +162,13 @@ def default_route(
         network = tables[attachment.network_id].network
         if published and lan_of(network.spec.driver) is not None:
             continue
-        if _leads_out(network, v4=v4):
+        if _has_default_route(network, v4=v4):
             spec = attachment_spec(task, attachment.network_id)
             ranked.append((network.spec.ingress, -spec.gw_priority, -spec.priority, position))
     return min(ranked)[3] if ranked else None
 
 
-def _leads_out(network: Network, *, v4: bool) -> bool:
+def _has_default_route(network: Network, *, v4: bool) -> bool:
     """Return whether the network can provide a default route for the family. The ingress network has only IPv4."""
     there = v4 or (network.spec.enable_ipv6 and not network.spec.ingress)
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
@@ -189,7 +189,7 @@ NOWHERE = "-"
 """Marks an interface position that is free, because the task was disconnected from that network."""
 
 
-def places(before: Sequence[str], now: Sequence[str]) -> tuple[str, ...]:
+def interface_order(before: Sequence[str], now: Sequence[str]) -> tuple[str, ...]:
     """Assign a task's networks to interface positions (eth0, eth1, ...) after a change.
 
     Existing networks keep their position, and new ones fill the gaps.

@@ -31,7 +31,7 @@ def manager_ports(managers: Iterable[str], ports: Iterable[int], *, here: bool) 
     return ManagerPorts(addresses=frozenset(found), ports=tuple(sorted(ports)), here=here)
 
 
-def keep_from(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
+def block_manager_ports(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
     """Return the plan with these ports blocked for containers, both on other machines and on this one."""
     own = {str(port): "" for port in managers.ports} if managers.here else {}
     there: dict[bool, dict[str, str]] = {True: {}, False: {}}

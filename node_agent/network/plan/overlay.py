@@ -84,7 +84,7 @@ class NetworkPlan:
         return bool(self.rules6.elements.get("egress"))
 
 
-NOTHING = NetworkPlan(
+EMPTY_PLAN = NetworkPlan(
     network_id="", bridge="", vxlan="", index=0, vxlan_index=0, vni=0, mac="", mtu=0, ipv6=False
 )
 
@@ -109,7 +109,7 @@ def overlay_mtu(network: Network, node: Node) -> int:
     return int(option)
 
 
-def unreached(table: NetworkTable, node: Node) -> Sequence[str]:
+def unreachable_peers(table: NetworkTable, node: Node) -> Sequence[str]:
     """Return the VXLAN endpoints of the other nodes on an encrypted network that lack WireGuard. No traffic is sent to
     them."""
     if not table.network.spec.encrypted:
@@ -122,7 +122,7 @@ def vips_of(entry: ServiceEntry) -> list[str]:
     return [vip for vip in (entry.vip, entry.vip6) if vip]
 
 
-_MOST_GONE = 64
+_MAX_GONE = 64
 
 
 def gone_addresses(
@@ -133,7 +133,7 @@ def gone_addresses(
     """
     now = {member.address for member in by_address(table.members)}
     left = [member.address for member in by_address(previous.members)] if previous is not None else []
-    return tuple(address for address in dict.fromkeys((*gone, *left)) if address not in now)[-_MOST_GONE:]
+    return tuple(address for address in dict.fromkeys((*gone, *left)) if address not in now)[-_MAX_GONE:]
 
 
 def plan_network(
@@ -146,7 +146,7 @@ def plan_network(
     """
     network = table.network
     if (lan := lan_of(network.spec.driver)) is not None:
-        return replace(NOTHING, network_id=network.id, ipv6=network.spec.enable_ipv6, lan=lan)
+        return replace(EMPTY_PLAN, network_id=network.id, ipv6=network.spec.enable_ipv6, lan=lan)
     name = bridge_name(network)
     index = (1 << 26) + network.vni if network.vni else (1 << 29) + int(short_hash(network.id)[:6], 16)
     members = by_address(table.members)

@@ -14,7 +14,7 @@ from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
 from pyswarm.validation.validate import is_ip
 
-_MOST_OWN_CHAINS = 16
+_MAX_DEDICATED_CHAINS = 16
 _Groups = dict[tuple[str, str, tuple[str, ...]], dict[int, int]]
 """(transit address, protocol, backends) -> published port -> target port."""
 
@@ -204,7 +204,7 @@ def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, 
         name = f"p_{frontend}_{protocol}" if is_v4(frontend) else f"p_{protocol}"
         to = f"[{targets[0]}]" if len(targets) == 1 and not is_v4(frontend) else balance(targets)
         rule = f"meta l4proto {protocol} dnat to {to}"
-        if len(ports) <= _MOST_OWN_CHAINS:
+        if len(ports) <= _MAX_DEDICATED_CHAINS:
             chains |= {f"{name}_{number}": (f"{rule}:{target}",) for number, target in ports.items()}
             frontends |= {f"{frontend} . {protocol} . {number}": f"goto {name}_{number}" for number in ports}
             continue

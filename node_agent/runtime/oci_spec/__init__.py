@@ -1,4 +1,4 @@
-"""Converts a task to an OCI runtime configuration (config.json). Pure.
+"""Converts a task to an OCI runtime configuration (config.json). Does no I/O.
 
 `config.build` gives a container the same defaults as Docker, so that images behave the same: devices, mounts, masked
 and read-only paths, capabilities and device rules. Fields follow the OCI runtime specification 1.0.2.

@@ -123,7 +123,7 @@ def _rlimits(context: Context) -> list[Json]:
             if limit not in DEFAULT_LIMITS:
                 context.warnings.append(
                     f"ulimits.{limit.name}: the agent may not raise its own hard limit {most} (no "
-                    f"CAP_SYS_RESOURCE): using {most} instead of {_shown(hard)}"
+                    f"CAP_SYS_RESOURCE): using {most} instead of {_format_limit(hard)}"
                 )
             hard, soft = most, min(soft, most)
         result.append({"type": name, "hard": hard, "soft": soft})
@@ -136,7 +136,7 @@ loop over every possible file descriptor.
 """
 
 
-def _shown(limit: int) -> str:
+def _format_limit(limit: int) -> str:
     return "unlimited" if limit == INFINITY else str(limit)
 
 
