@@ -77,13 +77,13 @@ class App:
         return self.clock.now()
 
     @contextlib.asynccontextmanager
-    async def connection(self, *, at_once: bool = False) -> AsyncGenerator[Client]:
+    async def connection(self, *, synchronous: bool = False) -> AsyncGenerator[Client]:
         """Connect to the manager selected by the options, the environment or the current context.
 
-        With `at_once`, a local connection makes blocking calls and needs no event loop (see `Client.local`).
+        With `synchronous`, a local connection makes blocking calls and needs no event loop (see `Client.local`).
         """
         if self.is_local:
-            async with self._local(at_once) as client:
+            async with self._local(synchronous) as client:
                 yield client
             return
         from cli import context_store
@@ -92,11 +92,11 @@ class App:
         name = self.context or ("" if self.host else context_store.current())
         self.endpoint = Endpoint(self.host, "" if name == context_store.DEFAULT else name)
         with contextlib.closing(self.endpoint) as endpoint:
-            async with await endpoint.connect(at_once=at_once) as client:
+            async with await endpoint.connect(synchronous=synchronous) as client:
                 yield client
                 await endpoint.learn(client)
 
-    def _local(self, at_once: bool) -> Client:
+    def _local(self, synchronous: bool) -> Client:
         """Connect to this node's manager, starting the daemons if no init system does. If the manager should be running
         and is not, the error quotes its log."""
         from pyswarm.client import Client
@@ -107,7 +107,7 @@ class App:
             if initializing.bring_back(self.state_dir):
                 warn("the pyswarm daemons were not running on this node and have been started")
         try:
-            return Client.local(self.socket, at_once=at_once)
+            return Client.local(self.socket, at_once=synchronous)
         except Unavailable:
             reason = self._explain_no_manager() or self._suggest_context()
             if not reason:
@@ -138,15 +138,17 @@ class App:
         except (PyswarmError, OSError):
             return ""
         _check_disk(config.state)
-        trouble = nodeconfig.registration_problem(config)
-        if trouble.lasting:
-            return trouble.text
+        problem = nodeconfig.registration_problem(config)
+        if problem.lasting:
+            return problem.text
         if config.role != "manager":
             managers = ", ".join(address.rpartition(":")[0] for address in config.managers)
-            more = f" (it is currently not connected to the managers: {trouble.text})" if trouble.text else ""
+            detail = (
+                f" (it is currently not connected to the managers: {problem.text})" if problem.text else ""
+            )
             return (
                 f"this node is a worker: run this command on a manager ({managers}), or select one with "
-                f"--context{more}"
+                f"--context{detail}"
             )
         return f"this node's manager is not running: {_manager_error(config)}"
 
@@ -165,13 +167,13 @@ class App:
         from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 
         try:
-            return without_loop(self._with_client(work, at_once=True))
+            return without_loop(self._with_client(work, synchronous=True))
         except NotUnderstood:
             pass
         return self.run(work)
 
-    async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, at_once: bool = False) -> T:
-        async with self.connection(at_once=at_once) as client:
+    async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, synchronous: bool = False) -> T:
+        async with self.connection(synchronous=synchronous) as client:
             try:
                 return await work(client)
             except Unreachable as error:

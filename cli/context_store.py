@@ -92,9 +92,9 @@ def tls_of(name: str) -> TLS:
     """Load a context's TLS credentials for `pyswarm.client.Client`."""
     from pyswarm.transport.rpc import TLS
 
-    place = directory(load(name).name)
+    context_dir = directory(load(name).name)
     try:
-        ca, cert, key = ((place / f"{part}.pem").read_bytes() for part in ("ca", "cert", "key"))
+        ca, cert, key = ((context_dir / f"{part}.pem").read_bytes() for part in ("ca", "cert", "key"))
     except FileNotFoundError as error:
         raise Invalid(f"context {name!r} is incomplete: {error.filename} is missing") from None
     return TLS(ca=ca, cert=cert, key=key)
@@ -127,23 +127,23 @@ def create(new: Stored) -> None:
 
 def update(new: Stored) -> None:
     """Overwrite the stored context of the same name."""
-    place = directory(new.context.name)
+    context_dir = directory(new.context.name)
     for name, data in (("ca.pem", new.ca), ("cert.pem", new.cert), ("key.pem", new.key)):
         if data:
-            write_private(place / name, data)
+            write_private(context_dir / name, data)
     with contextlib.suppress(NotFound):
         if load(new.context.name).host != new.context.host:
-            (place / KNOWN_NODES).unlink(missing_ok=True)
-    write_private(place / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
+            (context_dir / KNOWN_NODES).unlink(missing_ok=True)
+    write_private(context_dir / "meta.json", json.dumps(asdict(new.context), indent=2).encode())
 
 
 def write_private(path: Path, data: bytes) -> None:
     """Replace a file atomically, because other commands may be reading it. Only its owner can read it."""
     path = path.resolve()  # keeps a symbolic link, as dotfile managers create them
-    fresh = path.with_name(f".{path.name}.{os.getpid()}")
-    with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
+    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
         file.write(data)
-    fresh.replace(path)
+    temporary.replace(path)
 
 
 def packed(context: Stored) -> bytes:

@@ -49,11 +49,11 @@ def _read() -> dict[str, Any]:
 def _write(config: Mapping[str, Any]) -> None:
     path = config_path()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    fresh = path.with_name(path.name + ".new")
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    temporary = path.with_name(path.name + ".new")
+    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with open(descriptor, "w") as file:
         json.dump(config, file, indent="\t")
-    fresh.replace(path)
+    temporary.replace(path)
 
 
 def _helper(config: Mapping[str, Any], server: str) -> str:
@@ -89,14 +89,14 @@ def find(server: str) -> Login:
     helper = _helper(config, name)
     if helper:
         try:
-            answer = json.loads(_call(helper, "get", name))
+            response = json.loads(_call(helper, "get", name))
         except NotFound:
             return Login()
         except ValueError:
             raise Invalid(f"docker-credential-{helper} get did not print a login as JSON") from None
-        if answer.get("Username") == "<token>":
-            return Login(token=answer.get("Secret", ""))
-        return Login(username=answer.get("Username", ""), password=answer.get("Secret", ""))
+        if response.get("Username") == "<token>":
+            return Login(token=response.get("Secret", ""))
+        return Login(username=response.get("Username", ""), password=response.get("Secret", ""))
     auths = cast("Mapping[str, Mapping[str, str]]", config.get("auths") or {})
     for each, entry in auths.items():
         if key(each) == name:

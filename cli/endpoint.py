@@ -37,8 +37,8 @@ class Endpoint:
         self._host = host or context_store.load(context).host
         self._known = known_nodes.load(context) if self._context else KnownNodes()
         self._over_ssh = self._host.startswith(ssh_address.SCHEME)
-        certified = context and (context_store.has_certificate(context) or not self._over_ssh)
-        self._tls = context_store.tls_of(context) if certified else None
+        has_certificate = context and (context_store.has_certificate(context) or not self._over_ssh)
+        self._tls = context_store.tls_of(context) if has_certificate else None
         self._tunnel: Tunnel | None = None
         self._tried_first: Address | None = None
 
@@ -47,13 +47,13 @@ class Endpoint:
         """The SSH address in use, if any."""
         return self._tunnel.addresses[0] if self._tunnel is not None else None
 
-    async def connect(self, *, at_once: bool = False) -> Client:
-        """Return a client, which is valid until `close`. For `at_once`, see `Client.local`."""
+    async def connect(self, *, synchronous: bool = False) -> Client:
+        """Return a client, which is valid until `close`. For `synchronous`, see `Client.local`."""
         if self._over_ssh:
-            return await self._connect_over_ssh(at_once)
+            return await self._connect_over_ssh(synchronous)
         scheme, _, rest = self._host.partition("://") if "://" in self._host else ("tcp", "", self._host)
         if scheme == "unix":
-            return Client.local(Path(rest), at_once=at_once)
+            return Client.local(Path(rest), at_once=synchronous)
         if scheme != "tcp" or not rest:
             raise Invalid(
                 f"invalid host {self._host!r}: use ssh://user@host, unix:///path/to/socket or tcp://address:port"
@@ -63,19 +63,19 @@ class Endpoint:
                 f"{self._host}: a remote manager requires a client certificate: create a context for it with "
                 "`pyswarm context create` and select it with --context, or use ssh://user@host"
             )
-        if at_once:
+        if synchronous:
             raise NotUnderstood("TLS needs the gRPC library")
         return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
 
-    async def _connect_over_ssh(self, at_once: bool) -> Client:
+    async def _connect_over_ssh(self, synchronous: bool) -> Client:
         from cli.ssh.tunnel import Tunnel
 
-        if at_once and self._tls is not None:
+        if synchronous and self._tls is not None:
             raise NotUnderstood("TLS needs the gRPC library")
         addresses = ssh_candidates(self._host, self._known)
         self._tried_first = addresses[0]
         self._tunnel = Tunnel(addresses, tls=self._tls, verify=self._verify)
-        return self._tunnel.simple_client() if at_once else await self._tunnel.client()
+        return self._tunnel.simple_client() if synchronous else await self._tunnel.client()
 
     def _verify(self, address: Address, tunnel: Tunnel) -> None:
         """Raise Unavailable if an address that the user never gave leads to another cluster. A node's private address
@@ -149,8 +149,8 @@ def grpc_target(addresses: Sequence[str]) -> str:
             found.append((host, port))
         elif len(addresses) > 1:
             with contextlib.suppress(OSError, UnicodeError):
-                answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-                found += [(str(answer[4][0]), port) for answer in answers]
+                entries = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+                found += [(str(entry[4][0]), port) for entry in entries]
     pairs = dict.fromkeys(found)
     if not pairs:
         return f"dns:///{addresses[0]}"

@@ -119,11 +119,11 @@ class LazyGroup(click.Group):
         try:
             return super().resolve_command(ctx, args)
         except click.UsageError as error:
-            near = self._suggestion(ctx, args)
-            if not near:
+            suggestion = self._suggestion(ctx, args)
+            if not suggestion:
                 raise
             raise click.UsageError(
-                f"{error.message.partition(' Did you mean')[0]} Did you mean {near!r}?", ctx
+                f"{error.message.partition(' Did you mean')[0]} Did you mean {suggestion!r}?", ctx
             ) from None
 
     def _suggestion(self, ctx: click.Context, args: list[str]) -> str | None:

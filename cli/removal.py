@@ -46,7 +46,7 @@ async def wait_until_gone(
     """Wait until the stack's services, tasks and networks are gone, or only the `services` (ids) and their tasks.
     Raises Conflict, listing what remains, after `timeout` or when a node fails to stop a container."""
     loop = asyncio.get_running_loop()
-    began = changed = loop.time()
+    started_at = changed = loop.time()
     before = ""
     while True:
         left = await _remaining(client, stack, services)
@@ -55,7 +55,7 @@ async def wait_until_gone(
         now = loop.time()
         if left.names != before:
             before, changed = left.names, now
-        if timeout is not None and now - began >= timeout:
+        if timeout is not None and now - started_at >= timeout:
             raise Conflict(
                 f"stack {stack} has not been removed after {timeout:g} s; still present: {left.names}"
             )
@@ -88,12 +88,12 @@ async def _remaining(client: Client, stack: str, ids: Collection[str] | None) ->
     label = [("label", f"{STACK_LABEL}={stack}")]
     services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
     networks = await client.networks(label) if ids is None else ()
-    mine = [each for each in tasks if ids is None or each.service_id in ids]
-    nodes = {each.id: each for each in await client.nodes()} if mine else {}
-    down = {each.node_id for each in mine if each.node_id and lost(nodes.get(each.node_id))}
+    selected = [each for each in tasks if ids is None or each.service_id in ids]
+    nodes = {each.id: each for each in await client.nodes()} if selected else {}
+    down = {each.node_id for each in selected if each.node_id and lost(nodes.get(each.node_id))}
     return Remaining(
         services=tuple(sorted(each.spec.name for each in services if ids is None or each.id in ids)),
-        tasks=tuple(each for each in mine if each.node_id not in down),
+        tasks=tuple(each for each in selected if each.node_id not in down),
         networks=tuple(sorted(each.spec.name for each in networks)),
         down=tuple(sorted(nodes[id].description.hostname or id for id in down if id in nodes)),
     )

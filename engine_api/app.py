@@ -142,8 +142,8 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
     try:
         if request.get_extra_info("ssl_object") is not None:
             caller(request)  # rejects a node's certificate on every route
-        wrong = versions.unsupported_error(request.path)
-        return error_response(400, wrong) if wrong else await handler(request)
+        version_error = versions.unsupported_error(request.path)
+        return error_response(400, version_error) if version_error else await handler(request)
     except PyswarmError as error:
         if HEADERS_SENT in request and request.transport is not None:
             # The status has already been sent, so aborting the stream is the only way to signal the error.
@@ -155,10 +155,10 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
     except web.HTTPRequestEntityTooLarge:
         return error_response(413, f"the request body is larger than {MAX_JSON >> 20} MiB")
     except (web.HTTPNotFound, web.HTTPMethodNotAllowed):
-        asked = f"{request.method} {request.path}"
+        request_line = f"{request.method} {request.path}"
         return error_response(
             404,
-            f"page not found: pyswarm does not serve {asked}: "
+            f"page not found: pyswarm does not serve {request_line}: "
             "docs/reference/docker-compatibility.md lists the supported routes",
         )
     except (ConnectionResetError, asyncio.CancelledError):

@@ -18,8 +18,8 @@ def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
         labels=("host", "path", "reason"),
     )
     for each in domains:
-        wrong = needs_attention(each)
-        unhealthy.add_metric((each.host, each.path, each.reasons[0].code if wrong else ""), wrong)
+        has_problem = needs_attention(each)
+        unhealthy.add_metric((each.host, each.path, each.reasons[0].code if has_problem else ""), has_problem)
     labels = ("host", "source")
     expiry = GaugeMetricFamily(
         "pyswarm_certificate_expiry_time_seconds",

@@ -64,7 +64,7 @@ class Server:
                 if kind == "metrics":
                     await web.SockSite(exporter, listening).start()
                 else:
-                    self._tasks.start(self._accept(runner, listening, far=kind == "far"))
+                    self._tasks.start(self._accept(runner, listening, remote=kind == "far"))
             while await self._was_used(runner, exporter):
                 pass
         finally:
@@ -78,7 +78,7 @@ class Server:
         await asyncio.sleep(IDLE)
         return any(server.connections for server in servers) or [s.requests_count for s in servers] != before
 
-    async def _accept(self, runner: web.AppRunner, listening: socket.socket, *, far: bool) -> None:
+    async def _accept(self, runner: web.AppRunner, listening: socket.socket, *, remote: bool) -> None:
         loop = asyncio.get_running_loop()
         while True:
             try:
@@ -90,16 +90,16 @@ class Server:
             if len(self._tasks) + len(_server(runner).connections) >= CONNECTIONS:
                 log.warning("refused a Docker client: the limit of %d connections is reached", CONNECTIONS)
                 connection.close()
-            elif far or lets_in(connection, self._group):
-                self._tasks.start(self._serve(runner, connection, far=far))
+            elif remote or lets_in(connection, self._group):
+                self._tasks.start(self._serve(runner, connection, remote=remote))
             else:
                 connection.close()
 
-    async def _serve(self, runner: web.AppRunner, connection: socket.socket, *, far: bool) -> None:
+    async def _serve(self, runner: web.AppRunner, connection: socket.socket, *, remote: bool) -> None:
         """Hand a connection to the HTTP server, and close it if no request arrives in time."""
         loop, server = asyncio.get_running_loop(), _server(runner)
         try:
-            if far:
+            if remote:
                 transport, _ = await loop.connect_accepted_socket(
                     server,
                     connection,

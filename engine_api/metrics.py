@@ -96,22 +96,22 @@ class Scrape:
     domains: Sequence[Domain] = ()
 
 
-def families(figures: Scrape) -> Iterator[Metric]:
+def families(scrape: Scrape) -> Iterator[Metric]:
     """Yield every metric, in output order."""
-    yield from _cluster(figures)
-    yield from _services(figures)
-    yield from _service_health(figures)
-    yield from _volumes(figures)
-    yield from certificate_families(figures.domains)
-    yield from traffic_families(figures.domains)
-    yield from _containers(figures)
-    yield from _limits(figures)
-    yield from _machines(figures)
-    yield from _health_checks(figures)
+    yield from _cluster(scrape)
+    yield from _services(scrape)
+    yield from _service_health(scrape)
+    yield from _volumes(scrape)
+    yield from certificate_families(scrape.domains)
+    yield from traffic_families(scrape.domains)
+    yield from _containers(scrape)
+    yield from _limits(scrape)
+    yield from _machines(scrape)
+    yield from _health_checks(scrape)
 
 
-def _cluster(figures: Scrape) -> Iterator[Metric]:
-    info = figures.info
+def _cluster(scrape: Scrape) -> Iterator[Metric]:
+    info = scrape.info
     node = GaugeMetricFamily(
         "swarm_node_info",
         "Always 1; the labels identify the node that serves these metrics",
@@ -122,14 +122,14 @@ def _cluster(figures: Scrape) -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "swarm_manager_leader", "Whether this manager is the leader", value=info.is_leader
     )
-    yield _by_state("swarm_manager_nodes", "nodes", NodeState, (each.status.state for each in figures.nodes))
+    yield _by_state("swarm_manager_nodes", "nodes", NodeState, (each.status.state for each in scrape.nodes))
     yield _by_state(
-        "swarm_manager_tasks_total", "tasks", TaskState, (each.status.state for each in figures.tasks)
+        "swarm_manager_tasks_total", "tasks", TaskState, (each.status.state for each in scrape.tasks)
     )
     managers = GaugeMetricFamily(
         "pyswarm_managers", "Number of managers by reachability", labels=("reachability",)
     )
-    reached = Counter(each.manager_status.reachability for each in figures.nodes if each.manager_status)
+    reached = Counter(each.manager_status.reachability for each in scrape.nodes if each.manager_status)
     for reachability in ("reachable", "unreachable", "unknown"):
         managers.add_metric((reachability,), reached[reachability])
     yield managers
@@ -140,36 +140,39 @@ def _cluster(figures: Scrape) -> Iterator[Metric]:
     )
     found = Counter(
         (each.description.hostname, finding.check, str(finding.severe).lower())
-        for each in figures.nodes
+        for each in scrape.nodes
         for finding in each.description.findings
     )
     for labels, count in found.items():
         findings.add_metric(labels, count)
     yield findings
     counts = {
-        "services": len(figures.services),
-        "networks": figures.networks,
-        "secrets": figures.secrets,
-        "configs": figures.configs,
+        "services": len(scrape.services),
+        "networks": scrape.networks,
+        "secrets": scrape.secrets,
+        "configs": scrape.configs,
     }
-    for what, count in counts.items():
+    for kind, count in counts.items():
         yield GaugeMetricFamily(
-            f"swarm_manager_{what}_total", f"Number of {what} in the cluster", value=count
+            f"swarm_manager_{kind}_total", f"Number of {kind} in the cluster", value=count
         )
 
 
 def _by_state(
-    name: str, what: str, states: Iterable[NodeState | TaskState], found: Iterable[NodeState | TaskState]
+    name: str,
+    description: str,
+    states: Iterable[NodeState | TaskState],
+    found: Iterable[NodeState | TaskState],
 ) -> Metric:
     """Return a metric with one sample per state, including states with a count of zero."""
-    metric = GaugeMetricFamily(name, f"Number of {what} in the cluster, by state", labels=("state",))
+    metric = GaugeMetricFamily(name, f"Number of {description} in the cluster, by state", labels=("state",))
     counted = Counter(found)
     for state in states:
         metric.add_metric((state.name.lower(),), counted[state])
     return metric
 
 
-def _services(figures: Scrape) -> Iterator[Metric]:
+def _services(scrape: Scrape) -> Iterator[Metric]:
     """Yield each service's desired and running task counts, which alerts are based on."""
     labels = ("service_name", "service_id", "mode")
     desired = GaugeMetricFamily(
@@ -178,8 +181,8 @@ def _services(figures: Scrape) -> Iterator[Metric]:
     running = GaugeMetricFamily(
         "swarm_service_replicas_running", "Number of the service's tasks that are running", labels=labels
     )
-    counts = counts_of(figures.services, figures.tasks)
-    for each in figures.services:
+    counts = counts_of(scrape.services, scrape.tasks)
+    for each in scrape.services:
         values, count = (each.spec.name, each.id, each.spec.mode.kind), counts[each.id]
         desired.add_metric(values, _desired_tasks(each, count))
         running.add_metric(values, count.running)
@@ -187,20 +190,20 @@ def _services(figures: Scrape) -> Iterator[Metric]:
     yield running
 
 
-def _service_health(figures: Scrape) -> Iterator[Metric]:
+def _service_health(scrape: Scrape) -> Iterator[Metric]:
     """Report each service's health as `pyswarm why` judges it."""
     metric = GaugeMetricFamily(
         "pyswarm_service_unhealthy",
         "Whether the service is failing or blocked; the reason label has the reason code",
         labels=("service_name", "reason"),
     )
-    known = Known({each.id: each for each in figures.nodes}, {each.id: each for each in figures.services})
+    known = Known({each.id: each for each in scrape.nodes}, {each.id: each for each in scrape.services})
     tasks: dict[str, list[Task]] = {}
-    for task in figures.tasks:
+    for task in scrape.tasks:
         tasks.setdefault(task.service_id, []).append(task)
-    for service in figures.services:
+    for service in scrape.services:
         own = tasks.get(service.id, [])
-        found = health.of_service(service, own, health.progress_of(service, own, figures.now, known), known)
+        found = health.of_service(service, own, health.progress_of(service, own, scrape.now, known), known)
         unhealthy = found.level == "unhealthy"
         metric.add_metric(
             (service.spec.name, found.reasons[0].code if unhealthy and found.reasons else ""), unhealthy
@@ -208,7 +211,7 @@ def _service_health(figures: Scrape) -> Iterator[Metric]:
     yield metric
 
 
-def _volumes(figures: Scrape) -> Iterator[Metric]:
+def _volumes(scrape: Scrape) -> Iterator[Metric]:
     """Yield metrics for the replicas and backups that volumes are configured to have."""
     labels = ("volume", "kind")
     failed = GaugeMetricFamily(
@@ -227,18 +230,18 @@ def _volumes(figures: Scrape) -> Iterator[Metric]:
         "Seconds for which the volume's last snapshot paused its containers",
         labels=("volume",),
     )
-    for each in figures.volumes:
+    for each in scrape.volumes:
         if seconds := last_freeze(each):
             frozen.add_metric((each.spec.name,), seconds)
         kinds = (
             ("copy", each.spec.copies > 1, copied_at(each)),
             ("backup", each.spec.backup, each.backups.at),
         )
-        for kind, wanted, moment in kinds:
+        for kind, wanted, timestamp in kinds:
             if wanted and (each.node_id or each.scattered):
                 failed.add_metric((each.spec.name, kind), kind in failing(each))
-                newest.add_metric((each.spec.name, kind), moment)
-                overdue.add_metric((each.spec.name, kind), kind in late(each, figures.now))
+                newest.add_metric((each.spec.name, kind), timestamp)
+                overdue.add_metric((each.spec.name, kind), kind in late(each, scrape.now))
     yield from (failed, newest, overdue, frozen)
 
 
@@ -253,9 +256,9 @@ def _desired_tasks(service: Service, counts: ServiceCounts) -> int:
     return counts.desired
 
 
-def _containers(figures: Scrape) -> Iterator[Metric]:
-    tasks = {each.id: each for each in figures.tasks}
-    rows = [(_labels(tasks[use.task_id]), use) for use in figures.stats if use.task_id in tasks]
+def _containers(scrape: Scrape) -> Iterator[Metric]:
+    tasks = {each.id: each for each in scrape.tasks}
+    rows = [(_labels(tasks[use.task_id]), use) for use in scrape.stats if use.task_id in tasks]
     for kind, table in ((CounterMetricFamily, _COUNTERS), (GaugeMetricFamily, _GAUGES)):
         for name, help, value in table:
             metric = kind(f"container_{name}", help, labels=_LABELS)
@@ -275,9 +278,9 @@ def _containers(figures: Scrape) -> Iterator[Metric]:
     yield states
 
 
-def _limits(figures: Scrape) -> Iterator[Metric]:
+def _limits(scrape: Scrape) -> Iterator[Metric]:
     """Yield the resource limits and start times of running containers, whether or not they have reported stats."""
-    running = [task for task in figures.tasks if task.status.state == TaskState.RUNNING]
+    running = [task for task in scrape.tasks if task.status.state == TaskState.RUNNING]
     for name, help, value in _SPECS:
         metric = GaugeMetricFamily(f"container_{name}", help, labels=_LABELS)
         for task in running:
@@ -287,8 +290,8 @@ def _limits(figures: Scrape) -> Iterator[Metric]:
 
 def _cpu_quota(task: Task) -> float:
     """Return the CPU quota in microseconds per period. As in cAdvisor, 0 means no limit."""
-    asked = task.spec.resources
-    return asked.cpu_quota or asked.limits.nano_cpus * _period(task) / 1e9
+    resources = task.spec.resources
+    return resources.cpu_quota or resources.limits.nano_cpus * _period(task) / 1e9
 
 
 def _period(task: Task) -> float:
@@ -316,7 +319,7 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
 )
 
 
-def _machines(figures: Scrape) -> Iterator[Metric]:
+def _machines(scrape: Scrape) -> Iterator[Metric]:
     """Yield node metrics under the names of cAdvisor and the node exporter. `node_meta` maps ids to names."""
     labels = ("node_id", "node_name")
     cores = GaugeMetricFamily("machine_cpu_cores", "Number of CPU cores of the node", labels=labels)
@@ -329,7 +332,7 @@ def _machines(figures: Scrape) -> Iterator[Metric]:
         "Always 1; the labels describe each node's kernel",
         labels=("nodename", "release", "machine", "sysname", *labels),
     )
-    for node in figures.nodes:
+    for node in scrape.nodes:
         here, machine = (node.id, node.description.hostname), node.description
         cores.add_metric(here, machine.resources.nano_cpus / 1e9)
         memory.add_metric(here, machine.resources.memory)
@@ -338,15 +341,15 @@ def _machines(figures: Scrape) -> Iterator[Metric]:
     yield from (cores, memory, meta, uname)
 
 
-def _health_checks(figures: Scrape) -> Iterator[Metric]:
+def _health_checks(scrape: Scrape) -> Iterator[Metric]:
     """Yield health check counters under dockerd's names."""
-    checks = sum(use.probes for use in figures.stats)
+    checks = sum(use.probes for use in scrape.stats)
     yield CounterMetricFamily(
         "engine_daemon_health_checks",
         "Number of health checks run on the currently running containers",
         checks,
     )
-    failed = sum(use.failed_probes for use in figures.stats)
+    failed = sum(use.failed_probes for use in scrape.stats)
     yield CounterMetricFamily(
         "engine_daemon_health_checks_failed",
         "Number of failed health checks of the currently running containers",
@@ -373,23 +376,23 @@ def _labels(task: Task) -> tuple[str, ...]:
 class _StaticCollector(Collector):
     """A Prometheus collector for data that has already been fetched."""
 
-    def __init__(self, figures: Scrape) -> None:
-        self._scrape = figures
+    def __init__(self, scrape: Scrape) -> None:
+        self._scrape = scrape
 
     def collect(self) -> Iterator[Metric]:
         return families(self._scrape)
 
 
-def exposition(figures: Scrape) -> bytes:
+def exposition(scrape: Scrape) -> bytes:
     """Render the metrics in Prometheus' text format, version 0.0.4."""
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_StaticCollector(figures))
+    registry.register(_StaticCollector(scrape))
     return generate_latest(registry)
 
 
 async def metrics(call: Call) -> web.Response:
     client = call.client
-    figures = Scrape(
+    scrape = Scrape(
         now=call.backend.clock.now(),
         info=await client.info(),
         nodes=await client.nodes(),
@@ -401,9 +404,9 @@ async def metrics(call: Call) -> web.Response:
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),
     )
-    if any(service.spec.domains for service in figures.services):
-        figures = replace(figures, domains=await client.domains())
-    body = await asyncio.to_thread(exposition, figures)
+    if any(service.spec.domains for service in scrape.services):
+        scrape = replace(scrape, domains=await client.domains())
+    body = await asyncio.to_thread(exposition, scrape)
     return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_PLAIN_0_0_4})
 
 

@@ -25,21 +25,21 @@ class _Responses:
         self._responses: dict[Hashable, object] = {}
         self._objects = 0
 
-    def get(self, revision: int, question: Hashable) -> object | None:
-        return self._responses.get(question) if revision == self._revision else None
+    def get(self, revision: int, key: Hashable) -> object | None:
+        return self._responses.get(key) if revision == self._revision else None
 
-    def store(self, revision: int, question: Hashable, answer: object) -> None:
-        objects = 1 + (_length(answer) if isinstance(answer, ListResponse) else 0)
+    def store(self, revision: int, key: Hashable, response: object) -> None:
+        objects = 1 + (_length(response) if isinstance(response, ListResponse) else 0)
         if objects > MAX_OBJECTS:
             return
         if revision != self._revision or self._objects + objects > MAX_OBJECTS:
             self._revision, self._responses, self._objects = revision, {}, 0
-        self._responses[question] = answer
+        self._responses[key] = response
         self._objects += objects
 
 
-def _length(answer: ListResponse) -> int:
-    return sum(len(getattr(answer, f"{kind}s", ())) for kind in KINDS)
+def _length(response: ListResponse) -> int:
+    return sum(len(getattr(response, f"{kind}s", ())) for kind in KINDS)
 
 
 class CachingStub(Stub):
@@ -61,10 +61,10 @@ class CachingStub(Stub):
         origin: Peer | None = None,
     ) -> Any:
         revision = self._revision.get() if isinstance(request, GetRequest | ListRequest) else 0
-        question = origin or self._origin, request
-        if revision and (known := self._cache.get(revision, question)) is not None:
+        key = origin or self._origin, request
+        if revision and (known := self._cache.get(revision, key)) is not None:
             return known
-        answer = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
+        response = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
         if revision and revision == self._revision.get():
-            self._cache.store(revision, question, answer)
-        return answer
+            self._cache.store(revision, key, response)
+        return response

@@ -45,8 +45,8 @@ def is_local_address(address: str) -> bool:
 
 def source_address_towards(managers: Iterable[str]) -> str:
     """Return the local address used to reach the first manager that has a route, or "". No packet is sent."""
-    for place in managers:
-        host = place.rpartition(":")[0].strip("[]")
+    for manager in managers:
+        host = manager.rpartition(":")[0].strip("[]")
         with suppress(OSError, ValueError), socket.socket(_family(host), socket.SOCK_DGRAM) as item:
             item.connect((host, _ANY_PORT))
             return item.getsockname()[0]
@@ -76,16 +76,16 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
 def _usable_by_manager(config: NodeConfig, address: str) -> bool:
     """Return whether another manager is reachable from `address`. If there is no other manager, return whether
     `address` is this machine's only address."""
-    others = [place for place in config.managers if place != config.api_address]
+    others = [manager for manager in config.managers if manager != config.api_address]
     return (
-        any(_is_reachable(place, address) for place in others)
+        any(_is_reachable(manager, address) for manager in others)
         if others
         else own_addresses(config) == {address}
     )
 
 
-def _is_reachable(place: str, address: str) -> bool:
-    host, _, port = place.rpartition(":")
+def _is_reachable(manager: str, address: str) -> bool:
+    host, _, port = manager.rpartition(":")
     try:
         socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT, (address, 0)).close()
     except (OSError, ValueError):

@@ -118,9 +118,9 @@ class Fence:
             )
 
     def _write(self, name: str, text: str) -> None:
-        fresh = self._directory / f"{name}.new"
-        fresh.write_text(text)
-        fresh.replace(self._directory / name)
+        temporary = self._directory / f"{name}.new"
+        temporary.write_text(text)
+        temporary.replace(self._directory / name)
 
 
 def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable[tuple[str, float]]:
@@ -134,8 +134,14 @@ def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable
             yield task.id, min(own)
 
 
-def to_stop(tasks: Iterable[Task], volumes: Iterable[Volume], away: float) -> Iterable[tuple[str, float]]:
-    """Return the tasks that must be stopped after `away` seconds without contact with a manager, each with
+def to_stop(
+    tasks: Iterable[Task], volumes: Iterable[Volume], disconnected_for: float
+) -> Iterable[tuple[str, float]]:
+    """Return the tasks that must be stopped after `disconnected_for` seconds without contact with a manager, each with
     its failover time.
     """
-    return [(id, failover) for id, failover in failover_times(tasks, volumes) if away > failover * STOP_AFTER]
+    return [
+        (id, failover)
+        for id, failover in failover_times(tasks, volumes)
+        if disconnected_for > failover * STOP_AFTER
+    ]

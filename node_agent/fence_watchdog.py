@@ -52,14 +52,16 @@ def watch(directory: Path) -> None:
     while True:
         try:
             fenced: dict[str, Fenced] = json.loads((directory / FENCED).read_bytes())
-            silence = uptime() - float((directory / LAST_CONTACT).read_text())
+            since_contact = uptime() - float((directory / LAST_CONTACT).read_text())
         except FileNotFoundError:  # the node has left its cluster
             return
         if fenced.keys() <= killed:
             return
         for task_id, container in fenced.items():
-            if task_id not in killed and silence > container["limit"] and _kill(container):
-                sys.stderr.write(f"killed task {task_id}: no contact with a manager for {silence:.0f} s\n")
+            if task_id not in killed and since_contact > container["limit"] and _kill(container):
+                sys.stderr.write(
+                    f"killed task {task_id}: no contact with a manager for {since_contact:.0f} s\n"
+                )
                 killed.add(task_id)
         time.sleep(POLL)
 

@@ -134,13 +134,13 @@ class Identity:
 
     def _renewal_due(self, config: NodeConfig) -> bool:
         cert = config.cert("node.pem")
-        who = pki.identity(cert)
+        identity = pki.identity(cert)
         wanted = self._node.certificate_wanted if self._node is not None else ""
         if wanted and pki.issuer_id(cert, config.cert("ca.pem")) != wanted:
             return True
-        if self._address_changed(config, cert) or self._is_obsolete(who, config.role):
+        if self._address_changed(config, cert) or self._is_obsolete(identity, config.role):
             return True
-        return self._clock.now() >= pki.renewal_time(who, self._jitter)
+        return self._clock.now() >= pki.renewal_time(identity, self._jitter)
 
     def _address_changed(self, config: NodeConfig, cert: bytes) -> bool:
         """Return whether this manager's certificate must be renewed because it lacks the node's new address.
@@ -158,7 +158,7 @@ class Identity:
             and address not in pki.names_in(cert)
         )
 
-    def _is_obsolete(self, who: pki.Identity, role: str) -> bool:
+    def _is_obsolete(self, identity: pki.Identity, role: str) -> bool:
         """Return whether this node's certificate is for the wrong role, or is no longer the one that the
         managers accept.
 
@@ -167,19 +167,19 @@ class Identity:
         node = self._node
         if node is None or node.spec.role != role:
             return False
-        return who.role != role or who.serial != node.certificate_serial
+        return identity.role != role or identity.serial != node.certificate_serial
 
     async def _new_certificate(self, role: str) -> None:
         """Request and store a certificate for `role`. Raises Unavailable if the managers have not recorded the role
         yet."""
         config = self._config()
-        answer = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
-        if answer.role != role:
-            raise Unavailable(f"the managers issued a certificate for a {answer.role}, not a {role}")
-        write_private(config.certs / "node.pem", answer.cert.encode())
+        response = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
+        if response.role != role:
+            raise Unavailable(f"the managers issued a certificate for a {response.role}, not a {role}")
+        write_private(config.certs / "node.pem", response.cert.encode())
         self._certified_address = config.advertise_addr
         if self._node is not None:
-            serial = pki.identity(answer.cert.encode()).serial
+            serial = pki.identity(response.cert.encode()).serial
             self._node = replace(self._node, certificate_serial=serial)
         log.info("this node has a new certificate, for the role %s", role)
 

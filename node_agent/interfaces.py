@@ -117,12 +117,12 @@ class BindMount:
     options: tuple[str, ...] = ("rbind", "rprivate")
 
 
-def shared_memory(place: Path) -> BindMount:
+def shared_memory(directory: Path) -> BindMount:
     """Return the /dev/shm bind mount for a container that shares an IPC namespace.
 
-    `place` is the owning task's `Paths.shm` directory.
+    `directory` is the owning task's `Paths.shm` directory.
     """
-    return BindMount(source=str(place), target="/dev/shm", options=("bind", "nosuid", "nodev", "noexec"))
+    return BindMount(source=str(directory), target="/dev/shm", options=("bind", "nosuid", "nodev", "noexec"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

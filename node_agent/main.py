@@ -203,8 +203,8 @@ class Agent:
         return VolumeFreezer(self._paths.run / "still", self._storage.uses.of, self._worker)
 
     def _session(self) -> Session:
-        reach = ContainerFiles(self._paths, self._worker, self._images, self._storage)
-        containers = Containers(reach, self._worker, self._runtime, self._images)
+        container_files = ContainerFiles(self._paths, self._worker, self._images, self._storage)
+        containers = Containers(container_files, self._worker, self._runtime, self._images)
         commands = Commands(
             ImageCommands(
                 self._images,
@@ -233,7 +233,7 @@ class Agent:
             ProxyCommands(self._paths.access_log).handlers(),
             ContainerCommands(
                 self._storage,
-                Files(reach, self._paths.engine_socket),
+                Files(container_files, self._paths.engine_socket),
                 containers,
                 self._runtime.kill,
                 self._worker.restart,
@@ -242,7 +242,7 @@ class Agent:
         )
         session = Session(
             worker=self._worker,
-            answerer=StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups),
+            request_handler=StreamHandlers(self._runtime, self._logs, commands, self._worker.added_groups),
             outbox=self._outbox,
             managers=self._config.managers,
             tls=self._tls,
@@ -298,9 +298,9 @@ class Agent:
             await self._other_managers.wait()
             self._other_managers.clear()
             config = self._config
-            here, ports = config.role == "manager", astuple(config.ports)
-            managers = [*config.managers, *([config.api_address] if here else [])]
-            await self._network.guard(manager_ports(managers, ports, here=here))
+            is_manager, ports = config.role == "manager", astuple(config.ports)
+            managers = [*config.managers, *([config.api_address] if is_manager else [])]
+            await self._network.guard(manager_ports(managers, ports, is_manager=is_manager))
 
     async def _follow_address(self) -> None:
         found: Mapping[str, Any] = {}
@@ -367,16 +367,16 @@ class Agent:
     def _record_registration_error(self, reason: PyswarmError) -> None:
         """Record why no manager accepted this node. An expired certificate is detected here, because the managers just
         close the connection in that case."""
-        late = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
-        if late >= 0:
-            ended = f"this node's certificate expired {human.duration(late).lower()} ago"
-            way = "run `pyswarm leave --force` and join again"
+        expired_for = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
+        if expired_for >= 0:
+            ended = f"this node's certificate expired {human.duration(expired_for).lower()} ago"
+            fix = "run `pyswarm leave --force` and join again"
             if self._config.role == "manager":
-                way += (
+                fix += (
                     ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` "
                     "on one manager"
                 )
-            found = RegistrationProblem(f"{ended}, so the managers reject it: {way}", lasting=True)
+            found = RegistrationProblem(f"{ended}, so the managers reject it: {fix}", lasting=True)
         else:
             found = RegistrationProblem(str(reason), lasting=isinstance(reason, Removed))
         record_registration_problem(self._config, found)
@@ -389,14 +389,14 @@ class Agent:
         ]
 
     async def _stats(self) -> Sequence[ContainerStats]:
-        figures: list[ContainerStats] = []
+        stats: list[ContainerStats] = []
         for task_id, task in self._worker.tasks().items():
             if task.status.state == TaskState.RUNNING:
                 with contextlib.suppress(PyswarmError):
                     use = await self._runtime.stats(task_id)
                     probes, failed = self._worker.outcomes(task_id)
-                    figures.append(replace(use, probes=probes, failed_probes=failed))
-        return figures
+                    stats.append(replace(use, probes=probes, failed_probes=failed))
+        return stats
 
     # ------------------------------------------------------------------------------ running
 

@@ -69,11 +69,11 @@ class Target:
 class PeerTransfers:
     """This node's end of direct transfers."""
 
-    def __init__(self, certs: Path, place: Callable[[], tuple[str, int]], clock: Clock) -> None:
-        """`certs` is the node's certificate directory. `place` returns the address and port at which others reach
-        it."""
+    def __init__(self, certs: Path, local_address: Callable[[], tuple[str, int]], clock: Clock) -> None:
+        """`certs` is the node's certificate directory. `local_address` returns the address and port at which others
+        reach it."""
         self._certs = certs
-        self._local_address = place
+        self._local_address = local_address
         self._clock = clock
         self._threads = ThreadPoolExecutor(MAX_CONNECTIONS, "volume")
         self._expected: dict[ExpectedTransfer, asyncio.Future[ssl.SSLSocket]] = {}
@@ -87,17 +87,17 @@ class PeerTransfers:
     # ------------------------------------------------------------------------------ receiving
 
     @asynccontextmanager
-    async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
+    async def expect(self, transfer: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
         """Listen for a transfer, and provide a future that resolves to its connection if one arrives."""
         if not self._expected:
             self._listening.start(self._listen(), "listen for transfers")
-        arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
+        arrival = self._expected[transfer] = asyncio.get_running_loop().create_future()
         self._announced.set()
         try:
             yield arrival
         finally:
-            if self._expected.get(coming) is arrival:  # a retry may have replaced the entry
-                del self._expected[coming]
+            if self._expected.get(transfer) is arrival:  # a retry may have replaced the entry
+                del self._expected[transfer]
             if not arrival.cancel():
                 arrival.result().close()
             if not self._expected:
@@ -124,25 +124,25 @@ class PeerTransfers:
 
     async def _greet(self, caller: socket.socket) -> None:
         try:
-            connection, coming = await asyncio.to_thread(self._read_greeting, caller)
+            connection, transfer = await asyncio.to_thread(self._read_greeting, caller)
         except (OSError, ValueError, TypeError, LookupError, PyswarmError) as error:
             log.info("refused a connection for a volume or image transfer: %s", error)
             caller.close()
             return
-        if (from_any := replace(coming, node=ANY_NODE)) in self._expected:
-            coming = from_any
+        if (from_any := replace(transfer, node=ANY_NODE)) in self._expected:
+            transfer = from_any
         with ExitStack() as refuse:
             refuse.callback(connection.close)
-            await within(EXPECT_TIMEOUT, self._wait_until_expected(coming))
-            arrival = self._expected.get(coming)
+            await within(EXPECT_TIMEOUT, self._wait_until_expected(transfer))
+            arrival = self._expected.get(transfer)
             if arrival is None or arrival.done():
-                log.info("refused an unexpected transfer of %s from node %s", coming.name, coming.node)
+                log.info("refused an unexpected transfer of %s from node %s", transfer.name, transfer.node)
             else:
                 arrival.set_result(connection)
                 refuse.pop_all()
 
-    async def _wait_until_expected(self, coming: ExpectedTransfer) -> None:
-        while coming not in self._expected:
+    async def _wait_until_expected(self, transfer: ExpectedTransfer) -> None:
+        while transfer not in self._expected:
             self._announced.clear()
             await self._announced.wait()
 
@@ -155,11 +155,11 @@ class PeerTransfers:
         try:
             shown = connection.getpeercert(binary_form=True)
             assert shown is not None, "a certificate is required"
-            who = pki.identity(ssl.DER_cert_to_PEM_cert(shown))
-            said = json.loads(_line(connection))
+            identity = pki.identity(ssl.DER_cert_to_PEM_cert(shown))
+            greeting = json.loads(_line(connection))
             _use_keepalive(connection)
             return connection, ExpectedTransfer(
-                node=who.node_id, name=str(said["name"]), number=str(said["number"])
+                node=identity.node_id, name=str(greeting["name"]), number=str(greeting["number"])
             )
         except BaseException:
             connection.close()
@@ -178,11 +178,11 @@ class PeerTransfers:
                 _receive(connection, archive, receiver.require_space)
 
         with FileIO(out) as archive:
-            async with _transfer_thread(self._threads, move, connection) as moving:
-                await _unless_broken(moving, named.wait())
+            async with _transfer_thread(self._threads, move, connection) as transfer:
+                await _unless_broken(transfer, named.wait())
                 await receiver.remove()
-                await _unless_broken(moving, receiver.extract(archive))
-                await moving
+                await _unless_broken(transfer, receiver.extract(archive))
+                await transfer
 
     # ------------------------------------------------------------------------------ sending
 
@@ -211,24 +211,24 @@ class PeerTransfers:
             raise
         return connection
 
-    async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, made: Pass) -> None:
+    async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, prepared: Pass) -> None:
         """Send a volume. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
         out, into = os.pipe()
-        whole = threading.Event()
+        complete = threading.Event()
 
         def move() -> None:
             with connection, FileIO(out) as archive:
-                _send_names(connection, made.gone)
+                _send_names(connection, prepared.gone)
                 _send(connection, archive)
-                if whole.is_set():
+                if complete.is_set():
                     connection.unwrap()
 
         with FileIO(into, "w") as archive:
-            async with _transfer_thread(self._threads, move, connection) as moving:
-                await _unless_broken(moving, sender.write(made, archive))
-                whole.set()
+            async with _transfer_thread(self._threads, move, connection) as transfer:
+                await _unless_broken(transfer, sender.write(prepared, archive))
+                complete.set()
                 archive.close()
-                await moving
+                await transfer
 
     def _context(self, side: int) -> ssl.SSLContext:
         """Return a TLS context. The certificate is read for each connection, because it may have been renewed."""
@@ -246,24 +246,24 @@ async def _transfer_thread(
 ) -> AsyncGenerator[asyncio.Future[None]]:
     """Run `work` in a thread that owns and closes the connection. Leaving the block early shuts the connection down,
     which stops the thread."""
-    moving = asyncio.get_running_loop().run_in_executor(threads, _run_transfer, work)
+    transfer = asyncio.get_running_loop().run_in_executor(threads, _run_transfer, work)
     try:
-        yield moving
+        yield transfer
     finally:
-        if not moving.done():
+        if not transfer.done():
             with suppress(OSError):
                 # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
                 socket.socket.shutdown(connection, socket.SHUT_RDWR)
-        moving.add_done_callback(lambda done: done.cancelled() or done.exception())
+        transfer.add_done_callback(lambda done: done.cancelled() or done.exception())
 
 
-async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) -> None:
+async def _unless_broken(transfer: asyncio.Future[None], work: Awaitable[object]) -> None:
     """Await `work` while a transfer is running. Raises Unavailable as soon as the transfer breaks."""
-    async with run_concurrently(work) as (doing,):
-        await until_first(doing, moving)
-        if moving.done():
-            await moving
-        await doing
+    async with run_concurrently(work) as (task,):
+        await until_first(task, transfer)
+        if transfer.done():
+            await transfer
+        await task
 
 
 def _run_transfer(work: Callable[[], None]) -> None:
@@ -338,14 +338,14 @@ def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable
     """Copy the archive to tar until the sender closes TLS. The 16 KiB TLS records are gathered into whole blocks."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
     block = memoryview(bytearray(_BLOCK))
-    held = 0
-    while count := connection.recv_into(block[held:]):
-        held += count
-        if held == len(block):
-            require_space(held)
+    buffered = 0
+    while count := connection.recv_into(block[buffered:]):
+        buffered += count
+        if buffered == len(block):
+            require_space(buffered)
             _write(archive, block)
-            held = 0
-    _write(archive, block[:held])
+            buffered = 0
+    _write(archive, block[:buffered])
     connection.unwrap()
 
 

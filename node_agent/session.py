@@ -143,7 +143,7 @@ class Session:
         self,
         *,
         worker: AssignmentHandler,
-        answerer: RequestHandler,
+        request_handler: RequestHandler,
         outbox: Outbox,
         managers: Sequence[str],
         tls: Callable[[], TLS],
@@ -171,7 +171,7 @@ class Session:
         `on_data_port`: called with the UDP port for overlay traffic between nodes.
         `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
-        self._request_handler = answerer
+        self._request_handler = request_handler
         self._outbox = outbox
         self._managers = list(managers)
         self._tls = tls
@@ -250,8 +250,8 @@ class Session:
         know it yet and the machine may have lost its address temporarily.
         """
         _, own = self._manager_addresses()
-        ways = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
-        return [*self._managers, *ways]
+        own_addresses = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
+        return [*self._managers, *own_addresses]
 
     async def _connect(self, manager: str) -> None:
         self._ending = asyncio.Event()  # created first, so that any later change can end this session
@@ -280,7 +280,7 @@ class Session:
                 self.reported = request.description
                 if request.going_down:
                     self._shutdown_acknowledged.set()
-                await self._serve(stub, first, messages, self._ending, near=manager == api_addr)
+                await self._serve(stub, first, messages, self._ending, is_local=manager == api_addr)
         finally:
             self.reported = self._ending = None
             self._registered("")
@@ -364,7 +364,7 @@ class Session:
         messages: AsyncIterator[SessionMessage],
         ending: asyncio.Event,
         *,
-        near: bool,
+        is_local: bool,
     ) -> None:
         for update in self._worker.statuses():
             self._outbox.put(update)
@@ -374,7 +374,7 @@ class Session:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._until_reconnect(ending))
                 group.create_task(self._watch_session(messages))
-                group.create_task(self._send_heartbeats(stub, session, near=near))
+                group.create_task(self._send_heartbeats(stub, session, is_local=is_local))
                 group.create_task(self._assignments(stub, session))
                 group.create_task(self._report(stub, session))
                 group.create_task(self._report_stats(stub, session))
@@ -384,8 +384,8 @@ class Session:
         finally:
             self._current = None
 
-    async def _until_reconnect(self, asked: asyncio.Event) -> None:
-        await asked.wait()
+    async def _until_reconnect(self, requested: asyncio.Event) -> None:
+        await requested.wait()
         raise Unavailable(self._reconnect_reason)
 
     async def fetch_image(
@@ -416,15 +416,15 @@ class Session:
             self._handle_session_message(message)
         raise Unavailable("the manager ended the session")
 
-    async def _send_heartbeats(self, stub: Stub, session: str, *, near: bool) -> None:
+    async def _send_heartbeats(self, stub: Stub, session: str, *, is_local: bool) -> None:
         """Send heartbeats to the manager.
 
-        If the manager is on this machine (`near`), align them with its own timers; otherwise add jitter, so
+        If the manager is on this machine (`is_local`), align them with its own timers; otherwise add jitter, so
         that the nodes do not all send at the same time.
         """
         while True:
             period = self._period
-            await asyncio.sleep(in_step(period) if near else period * self._random.uniform(0.9, 1.0))
+            await asyncio.sleep(in_step(period) if is_local else period * self._random.uniform(0.9, 1.0))
             sent = self._clock.now()
             response = await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=session))
             if response.now:  # the manager read its clock between the request and the response

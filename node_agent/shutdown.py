@@ -25,10 +25,10 @@ async def is_shutting_down() -> bool:
     """Return whether systemd reports that the whole machine is shutting down, not just the agent."""
     if not systemd_runs():
         return False
-    asked = await asyncio.to_thread(
+    result = await asyncio.to_thread(
         subprocess.run, ["systemctl", "is-system-running"], capture_output=True, text=True, check=False
     )
-    return asked.stdout.strip() == "stopping"
+    return result.stdout.strip() == "stopping"
 
 
 async def stop_containers(worker: Worker, session: Session) -> None:
@@ -43,8 +43,8 @@ async def _extend_stop_timeout() -> None:
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return
-    place = "\0" + address[1:] if address.startswith("@") else address
+    socket_path = "\0" + address[1:] if address.startswith("@") else address
     while True:
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as stream:
-            stream.sendto(f"EXTEND_TIMEOUT_USEC={_TIMEOUT_EXTENSION * 1_000_000}".encode(), place)
+            stream.sendto(f"EXTEND_TIMEOUT_USEC={_TIMEOUT_EXTENSION * 1_000_000}".encode(), socket_path)
         await asyncio.sleep(_TIMEOUT_EXTENSION / 3)

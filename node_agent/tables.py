@@ -66,18 +66,18 @@ class Tables:
         """Return whether the HTTP proxy of any node may be sending requests to the task."""
         return task.proxied or any(each.service_id == task.service_id for each in self.proxy.services)
 
-    def reached_from(self, task: Task, *, besides: str) -> bool:
-        """Return whether nodes other than `besides` (a node id) may be sending traffic to the task, over one of its
+    def reached_from(self, task: Task, *, except_node: str) -> bool:
+        """Return whether nodes other than `except_node` (a node id) may be sending traffic to the task, over one of its
         networks or through the routing mesh."""
         attached = {attachment.network_id for attachment in task.networks}
         members = any(
-            member.node_id != besides
+            member.node_id != except_node
             for network_id, table in self.networks.items()
             if network_id in attached
             for member in table.members
         )
         published = any(
-            target.node_id not in ("", besides)
+            target.node_id not in ("", except_node)
             for port in self.ingress
             if port.service_id == task.service_id
             for target in port.targets

@@ -210,12 +210,12 @@ class Worker:
             await self._sweep()
         return applied
 
-    def set_stop_options(self, task_id: str, how: StopOverrides) -> None:
+    def set_stop_options(self, task_id: str, overrides: StopOverrides) -> None:
         """Set the signal and grace period for the task's next stop.
 
         Raises NotFound if the task is not running on this node.
         """
-        self.started(task_id).stop_overrides = how
+        self.started(task_id).stop_overrides = overrides
 
     def end(self, task_id: str, grace: float) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
@@ -231,7 +231,7 @@ class Worker:
         """Return the volumes of this node's tasks, as sent by the managers."""
         return self._dependencies.volumes.values()
 
-    async def restart(self, task_id: str, how: StopOverrides = STOP_PER_SPEC) -> None:
+    async def restart(self, task_id: str, overrides: StopOverrides = STOP_PER_SPEC) -> None:
         """Restart a task's process in its container.
 
         Raises NotFound if the task is not running on this node.
@@ -239,7 +239,7 @@ class Worker:
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or not supervisor.running:
             raise NotFound(f"task {task_id} does not run on this node")
-        await supervisor.restart(how)
+        await supervisor.restart(overrides)
 
     async def pause(self, task_id: str, paused: bool) -> None:
         """Pause or unpause a task's container. Raises NotFound if the task is not running on this node."""
@@ -341,12 +341,14 @@ class Worker:
         """Start a preflight check for each replacement task in `successors`, and cancel the checks that are
         no longer requested. A preflight tests whether the replacement could start on this node.
         """
-        asking = {each.task.preflight_for: each for each in self._supervisors.values() if not each.stopping}
-        for successor_id in self._preflights.keys() - asking.keys():
+        preflights = {
+            each.task.preflight_for: each for each in self._supervisors.values() if not each.stopping
+        }
+        for successor_id in self._preflights.keys() - preflights.keys():
             self._preflights.pop(successor_id).cancel()
             self._images_in_use = None  # The check may have mounted an image that no task uses.
         for successor in successors:
-            if (old := asking.get(successor.id)) is not None and successor.id not in self._preflights:
+            if (old := preflights.get(successor.id)) is not None and successor.id not in self._preflights:
                 work = preflight.run(self._context, successor, old.report_preflight)
                 self._preflights[successor.id] = self._spawn(work, f"preflight {successor.id}")
 
@@ -473,7 +475,7 @@ class Worker:
         container: lifecycle.Container = "absent"
         if exists:
             container = "started" if status.started_at else "present"
-        began = status.state >= TaskState.STARTING if remembered.untouched else bool(status.started_at)
+        has_started = status.state >= TaskState.STARTING if remembered.untouched else bool(status.started_at)
         image: ImageConfig | None = None
         if remembered.image_ids and not terminal(status.state):
             with suppress(PyswarmError):
@@ -483,7 +485,7 @@ class Worker:
             remembered.task,
             status,
             container=container,
-            lost=container == "absent" and began,
+            lost=container == "absent" and has_started,
             clean=terminal(status.state) and remembered.task.id not in self._leftovers,
             image_ids=remembered.image_ids,
             image=image,

@@ -29,24 +29,24 @@ class Asset:
 
 
 @cache
-def _asset(place: Path, changed: int) -> Asset:
+def _asset(path: Path, changed: int) -> Asset:
     del changed
-    data = place.read_bytes()
+    data = path.read_bytes()
     tag = f'"{hashlib.sha256(data).hexdigest()[:20]}"'
-    return Asset(TYPES[place.suffix], gzip.compress(data, 9, mtime=0), tag)
+    return Asset(TYPES[path.suffix], gzip.compress(data, 9, mtime=0), tag)
 
 
 def served(request: web.Request, name: str) -> web.Response:
     """Serve a file from the `static` directory."""
-    place = STATIC_DIR / name
-    if place.parent != STATIC_DIR or place.suffix not in TYPES or not place.is_file():
+    path = STATIC_DIR / name
+    if path.parent != STATIC_DIR or path.suffix not in TYPES or not path.is_file():
         raise web.HTTPNotFound
-    return sent(request, place)
+    return sent(request, path)
 
 
-def sent(request: web.Request, place: Path) -> web.Response:
+def sent(request: web.Request, path: Path) -> web.Response:
     """Serve a file. Browsers cache it, and revalidate it on every request."""
-    asset = _asset(place, place.stat().st_mtime_ns)
+    asset = _asset(path, path.stat().st_mtime_ns)
     headers = {"ETag": asset.tag, "Cache-Control": "no-cache", "Vary": "Accept-Encoding"}
     if request.headers.get("If-None-Match") == asset.tag:
         return web.Response(status=304, headers=headers)

@@ -240,7 +240,7 @@ def _file_name(path: str, root: str) -> str:
 
 def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
     position = problem.position
-    related = "".join(f" ({what} at {where})" for what, where in problem.related)
+    related = "".join(f" ({label} at {where})" for label, where in problem.related)
     return {
         "file": _file_name(position.source.name, root) if position.line else "",
         "line": position.line,
@@ -287,14 +287,14 @@ async def plan(call: Call) -> web.StreamResponse:
     from compose.plan import render_json
     from web import planner
 
-    meant = await planned(call.client, specs, given.prune, planner.plan, _request(given, found, specs))
+    changes = await planned(call.client, specs, given.prune, planner.plan, _request(given, found, specs))
     return json_response(
         {
             **found.serialized,
-            **json.loads(render_json(meant.plan)),
-            "edges": meant.plan.edges,
-            "notes": meant.warnings,
-            "refused": meant.refused,
+            **json.loads(render_json(changes.plan)),
+            "edges": changes.plan.edges,
+            "notes": changes.warnings,
+            "refused": changes.refused,
         }
     )
 
@@ -365,11 +365,11 @@ async def progress(call: Call) -> web.StreamResponse:
     latest = _Latest()
     async with call.socket() as socket:
         async with run_concurrently(converged(call.client, wanted, call.clock, latest)) as (work,):
-            over = False
-            while not over:
+            finished = False
+            while not finished:
                 async with run_concurrently(latest.changed.wait()) as (change,):
                     await until_first(work, change)
-                over = work.done()
+                finished = work.done()
                 if latest.changed.is_set():
                     latest.changed.clear()
                     await socket.send_json(latest.message)

@@ -17,8 +17,19 @@ async def domains(call: Call) -> web.StreamResponse:
 
 
 def _domain(domain: Domain, now: float) -> Mapping[str, object]:
-    same = ("host", "address", "url", "service", "state", "tls", "tasks", "requests", "errors", "latency")
-    return {name: getattr(domain, name) for name in same} | {
+    copied_fields = (
+        "host",
+        "address",
+        "url",
+        "service",
+        "state",
+        "tls",
+        "tasks",
+        "requests",
+        "errors",
+        "latency",
+    )
+    return {name: getattr(domain, name) for name in copied_fields} | {
         "certificate": described.certificate(domain),
         "expires": described.expiry(domain, now),
         "needs_attention": described.needs_attention(domain),

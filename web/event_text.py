@@ -81,7 +81,7 @@ class EventFormatter:
         return None if description is None else _line(event, obj.id, description, _related_objects(obj))
 
 
-def _line(event: EventMessage, id: str, description: Description, about: list[str]) -> dict[str, Any]:
+def _line(event: EventMessage, id: str, description: Description, related: list[str]) -> dict[str, Any]:
     return {
         "time": round(event.time, 3),
         "kind": event.kind,
@@ -90,7 +90,7 @@ def _line(event: EventMessage, id: str, description: Description, about: list[st
         "said": description[0],
         "tone": description[1],
         "by": event.by,
-        "about": about,
+        "about": related,
     }
 
 
@@ -158,18 +158,18 @@ def _task(task: Task, before: Task | None) -> Description | None:
     if step is None:
         return None
     code = f"exit code {status.exit_code}" if status.exit_code else ""
-    why = status.err or code if status.state in WENT_WRONG else ""
+    reason = status.err or code if status.state in WENT_WRONG else ""
     tone: Tone = (
         "bad" if status.state in WENT_WRONG else "good" if status.state == TaskState.RUNNING else "idle"
     )
-    return f"{step}: {why}" if why else step, tone
+    return f"{step}: {reason}" if reason else step, tone
 
 
 def _service(service: Service, before: Service | None) -> Description | None:
     status = service.update_status
     previous = before.update_status if before is not None else None
-    begins = status is not None and status.state == "updating"
-    if status is not None and not begins and (previous is None or previous.state != status.state):
+    updating = status is not None and status.state == "updating"
+    if status is not None and not updating and (previous is None or previous.state != status.state):
         return _update(status)
     if before is None:
         return "was changed", "busy"
@@ -211,8 +211,8 @@ def _image(service: Service) -> str:
 
 
 def _volume(volume: Volume, before: Volume) -> Description | None:
-    for what, why in failing(volume).items() - failing(before).items():
-        return f"{what} failed: {why}", "bad"
+    for operation, reason in failing(volume).items() - failing(before).items():
+        return f"{operation} failed: {reason}", "bad"
     if volume.started_from not in (0.0, before.started_from):
         return "failed over to a copy", "bad"
     if volume.move is not None and before.move is None:
@@ -231,14 +231,14 @@ def _node(node: Node, before: Node | None) -> Description | None:
         return ("joined", "good") if node.status.state != NodeState.DOWN else ("is down", "bad")
     if before.status.state != node.status.state:
         down = node.status.state == NodeState.DOWN
-        why = f": {node.status.message}" if down and node.status.message else ""
-        return f"is {node.status.state.name.lower()}{why}", "bad" if down else "good"
+        reason = f": {node.status.message}" if down and node.status.message else ""
+        return f"is {node.status.state.name.lower()}{reason}", "bad" if down else "good"
     if before.spec.availability != node.spec.availability:
         return f"availability {before.spec.availability} → {node.spec.availability}", "busy"
     if before.role != node.role:
         return f"became a {node.role}", "busy"
-    leads = node.manager_status is not None and node.manager_status.leader
-    led = before.manager_status is not None and before.manager_status.leader
-    if leads and not led:
+    is_leader = node.manager_status is not None and node.manager_status.leader
+    was_leader = before.manager_status is not None and before.manager_status.leader
+    if is_leader and not was_leader:
         return "became the leader", "good"
     return ("labels changed", "idle") if before.spec != node.spec else None

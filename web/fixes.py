@@ -33,7 +33,7 @@ def for_service(service: Service, health: Health) -> Sequence[Fix]:
     if waiting := [found for each in health.reasons if (found := each.find(Code.WAITING_FOR_VOLUME_NODE))]:
         return list(dict.fromkeys(fix for each in waiting for fix in _for_volume_node(each)))
     fixes: list[Fix] = []
-    for found in (cause for each in health.reasons for cause in each.runner()):
+    for found in (cause for each in health.reasons for cause in each.walk()):
         if found.code in (Code.IMAGE_UNAVAILABLE, Code.REGISTRY_DENIED):
             fixes.append(("change_image", service.id))
         elif found.code in _BY_CODE:

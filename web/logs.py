@@ -52,14 +52,14 @@ class Rows:
     """The tasks not yet sent, in index order: (task id, service name, slot, node id)."""
 
     def of(self, message: LogMessage) -> Row:
-        place = self.known.get(message.task_id)
-        if place is None:
-            place = self.known[message.task_id] = len(self.known)
+        index = self.known.get(message.task_id)
+        if index is None:
+            index = self.known[message.task_id] = len(self.known)
             self.new.append((message.task_id, message.service_name, message.slot, message.node_id))
         text = message.data.removesuffix(b"\n").removesuffix(b"\r").decode(errors="replace")
         if len(text) > MAX_LINE:
             text = f"{text[:MAX_LINE]} … ({len(text) - MAX_LINE} more characters in the download)"
-        return place, message.nanos // 1000, int(message.stream == "stderr"), text
+        return index, message.nanos // 1000, int(message.stream == "stderr"), text
 
     def serialize(self, rows: Sequence[Row]) -> dict[str, object]:
         """Return the message for the browser. The rows are flattened into one list, which parses faster."""
@@ -101,8 +101,8 @@ async def history(call: Call) -> web.StreamResponse:
         piece = await _read_batch(call.client, wanted, before, tail)
         read += piece.read
         warnings += [each for each in piece.warnings if each not in warnings]
-        mine = map(rows.of, piece.lines)
-        found[:0] = [row for row in mine if find in row[3].casefold()] if find else mine
+        batch_rows = map(rows.of, piece.lines)
+        found[:0] = [row for row in batch_rows if find in row[3].casefold()] if find else batch_rows
         if piece.before is None or len(found) >= PAGE_SIZE // 4 or read >= MAX_READ:
             return json_response({**rows.serialize(found), "before": piece.before, "warnings": warnings})
         tail = tail * 2 if len(piece.lines) < PAGE_SIZE // 4 else tail
@@ -157,10 +157,10 @@ async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: 
 
 def _to_seconds(nanos: int) -> float:
     """Return the earliest float of seconds that is not before `nanos`: requests give times as floats."""
-    moment = nanos / 1e9
-    while round(moment * 1e9) < nanos:
-        moment = math.nextafter(moment, math.inf)
-    return moment
+    seconds = nanos / 1e9
+    while round(seconds * 1e9) < nanos:
+        seconds = math.nextafter(seconds, math.inf)
+    return seconds
 
 
 # ------------------------------------------------------------------------------------------- live stream
@@ -172,23 +172,23 @@ async def follow(call: Call) -> web.StreamResponse:
     wanted = replace(await _logs_request(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
     async with call.socket() as socket:
-        room = asyncio.Semaphore(MAX_UNACKNOWLEDGED)
+        window = asyncio.Semaphore(MAX_UNACKNOWLEDGED)
         rows = Rows()
         async with (
-            run_concurrently(_count_acknowledgements(socket, room)),
+            run_concurrently(_count_acknowledgements(socket, window)),
             aclosing(together(_read(call.client, wanted, rows), MAX_BATCH, BATCH_DELAY)) as batches,
         ):
             async for batch in batches:
-                await room.acquire()
+                await window.acquire()
                 found = sorted((each for each in batch if isinstance(each, tuple)), key=lambda row: row[1])
                 warnings = [each for each in batch if isinstance(each, str)]
                 await socket.send_json({**rows.serialize(found), "warnings": warnings})
     return socket.response
 
 
-async def _count_acknowledgements(socket: Socket, room: asyncio.Semaphore) -> None:
+async def _count_acknowledgements(socket: Socket, window: asyncio.Semaphore) -> None:
     async for _ in socket:
-        room.release()
+        window.release()
 
 
 async def _read(client: Client, wanted: LogsRequest, rows: Rows) -> AsyncGenerator[Row | str]:

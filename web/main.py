@@ -90,13 +90,13 @@ class IdleConnections:
 
     def close_idle(self, server: web.Server) -> None:
         open_now = {each.transport for each in server.connections if each.transport is not None}
-        silent = open_now - set(self._used)
-        for transport in silent & set(self._idle_before):
+        idle = open_now - set(self._used)
+        for transport in idle & set(self._idle_before):
             transport.abort()
-        self._idle_before = WeakSet(silent)
+        self._idle_before = WeakSet(idle)
 
 
-async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, silent: IdleConnections) -> None:
+async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, idle: IdleConnections) -> None:
     server = runner.server
     assert server is not None, "a runner that was set up has a server"
     quiet, before = 0.0, -1
@@ -106,7 +106,7 @@ async def _run_until_idle(runner: web.AppRunner, certificate: Certificate, silen
             certificate.renew()
         except (OSError, ssl.SSLError) as error:
             log.error("cannot load the web UI's new certificate, keeping the previous one: %s", error)
-        silent.close_idle(server)
+        idle.close_idle(server)
         busy = bool(server.connections) or server.requests_count != before
         quiet, before = 0.0 if busy else quiet + CHECK_PERIOD, server.requests_count
 
@@ -118,11 +118,11 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
         app = application(PasswordAuth(client, clock), clock, any_host)
         app.on_response_prepare.append(certificate.add_hsts)
         git_webhook.add_route(app, client)
-        silent = IdleConnections(app)
+        idle = IdleConnections(app)
         runner = await serving(app)
         try:
             await web.SockSite(runner, listening, ssl_context=certificate.context, backlog=BACKLOG).start()
-            await until_terminated(_run_until_idle(runner, certificate, silent))
+            await until_terminated(_run_until_idle(runner, certificate, idle))
         finally:
             await runner.cleanup()
 

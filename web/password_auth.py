@@ -41,8 +41,8 @@ class PasswordAuth:
         self._cache: dict[str, tuple[float, SignedIn]] = {}
 
     async def sign_in(self, given: Mapping[str, str], source: str) -> str:
-        answer = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
-        return answer.session
+        response = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
+        return response.session
 
     async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
         if not session.isascii() or not session.isprintable() or not session:

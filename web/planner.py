@@ -23,21 +23,21 @@ async def plan(desired: StackSpecs, current: StackState, prune: bool, versions: 
     given = pickle.dumps((replace(desired, warnings=(), builds=()), current, prune, versions))
     command = (sys.executable, "-P", "-m", __name__)
     async with _LOCK, spawn(*command, stdin=asyncio.subprocess.PIPE, stderr=None) as process:
-        answer, _ = await process.communicate(given)
+        output, _ = await process.communicate(given)
     if process.returncode:
         raise Unavailable(f"the process that computes the preview exited with code {process.returncode}")
-    made = pickle.loads(answer)
-    if isinstance(made, str):
-        raise Invalid(made)
-    return made
+    result = pickle.loads(output)
+    if isinstance(result, str):
+        raise Invalid(result)
+    return result
 
 
 def main() -> None:
     try:
-        made = plan_stack(*pickle.load(sys.stdin.buffer))
+        result = plan_stack(*pickle.load(sys.stdin.buffer))
     except Invalid as error:
-        made = str(error)
-    pickle.dump(made, sys.stdout.buffer)
+        result = str(error)
+    pickle.dump(result, sys.stdout.buffer)
 
 
 if __name__ == "__main__":

@@ -27,10 +27,10 @@ def _outcome(source: GitSource, newest: StackRevision | None) -> str:
 
 
 def _serialize(source: GitSource, newest: StackRevision | None) -> Mapping[str, object]:
-    same = ("author", "paused", "revision", "failure", "trouble", "warnings")
+    copied_fields = ("author", "paused", "revision", "failure", "trouble", "warnings")
     settings = ("url", "ref", "path", "follow", "poll", "privileged")
     return {
-        **{name: getattr(source, name) for name in same},
+        **{name: getattr(source, name) for name in copied_fields},
         **{name: getattr(source.settings, name) for name in settings},
         "stack": source.id,
         "state": state_of(source),

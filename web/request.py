@@ -163,6 +163,6 @@ def json_response(body: object, status: int = 200) -> web.Response:
     return response
 
 
-def error_response(status: int, text: str, **more: object) -> web.Response:
+def error_response(status: int, text: str, **extra: object) -> web.Response:
     """Return an error response in the form that the browser displays."""
-    return json_response({"error": text, **more}, status)
+    return json_response({"error": text, **extra}, status)

@@ -15,23 +15,23 @@ from web.request import Call, Route
 async def follow(call: Call) -> web.StreamResponse:
     """Stream the usage of all machines, nodes and services. `service=ID` adds that service's tasks, and `hour=ID`
     adds that object's last hour."""
-    past = frozenset(call.texts("hour"))
-    figures = cast("AsyncGenerator[FiguresResponse]", call.client.figures(call.texts("service")))
-    async with call.socket() as socket, aclosing(figures) as found:
+    with_history = frozenset(call.texts("hour"))
+    stream = cast("AsyncGenerator[FiguresResponse]", call.client.figures(call.texts("service")))
+    async with call.socket() as socket, aclosing(stream) as found:
         async for message in found:
             await socket.send_json(
                 {
-                    "machine": _serialize_usages(message.machines, past),
-                    "node": _serialize_usages(message.nodes, past),
-                    "service": _serialize_usages(message.services, past),
-                    "task": _serialize_usages(message.tasks, past),
+                    "machine": _serialize_usages(message.machines, with_history),
+                    "node": _serialize_usages(message.nodes, with_history),
+                    "service": _serialize_usages(message.services, with_history),
+                    "task": _serialize_usages(message.tasks, with_history),
                 }
             )
     return socket.response
 
 
-def _serialize_usages(uses: Iterable[Use], past: Collection[str]) -> dict[str, object]:
-    return {use.id: _serialize_usage(use, use.id in past) for use in uses}
+def _serialize_usages(uses: Iterable[Use], with_history: Collection[str]) -> dict[str, object]:
+    return {use.id: _serialize_usage(use, use.id in with_history) for use in uses}
 
 
 def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 async def backed_up(client: Client, volume: Volume) -> Volume:
     """Back up a volume to its repository and wait for the result. Raises Conflict with the reason if it fails."""
     found = await client.back_up(volume)
-    asked = found.backups.asked
-    while found.backups.tried < asked:
+    requested = found.backups.asked
+    while found.backups.tried < requested:
         await client.wait_for_change(("type", "volume"))
         found = await client.get(Volume, found.id)
     failure = backup_failure(found.backups)
@@ -93,9 +93,9 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
     """
     hooks = {each.spec.name: {"before": each.spec.before, "after": each.spec.after} for each in volumes}
     written = [volumes[0].spec.name]
-    asked = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
+    request = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
     writer.begin_volume(written[0])
-    async with aclosing(node_client.named_pieces(client, asked, node=volumes[0].node_id)) as archives:
+    async with aclosing(node_client.named_pieces(client, request, node=volumes[0].node_id)) as archives:
         async for name, piece in archives:
             if name not in ("", written[-1]):
                 writer.end()
@@ -131,7 +131,7 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
     """Restore the volumes that have their own backup repository. Returns the names of the restored volumes, and of
     those whose data exists only on lost nodes."""
     own = await client.get(Node, "self")
-    came: list[str] = []
+    received: list[str] = []
     lost: list[str] = []
     for group in await groups(client):
         missing = [each for each in group if each.spec.name not in loaded and each.node_id != own.id]
@@ -140,10 +140,10 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
         try:
             if restorable:
                 await arrived(client, await client.restore(restorable[0], "latest", own.id))
-            came += [each.spec.name for each in restorable]
+            received += [each.spec.name for each in restorable]
         except PyswarmError as error:
             warn(str(error))
             lost += [each.spec.name for each in restorable]
     if left_out := await _per_node_volumes(client):
         warn(f"These per-node volumes were not in the backup, so they start empty: {left_out}")
-    return came, lost
+    return received, lost

@@ -22,19 +22,19 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
     )
 
 
-def require_directories(context: Path, further: Sequence[tuple[str, Path]]) -> None:
+def require_directories(context: Path, extra_contexts: Sequence[tuple[str, Path]]) -> None:
     """Raise Invalid unless the context and the additional contexts are directories."""
-    for each in (context, *(place for _, place in further)):
+    for each in (context, *(source for _, source in extra_contexts)):
         if not each.is_dir():
             raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
 
 
 def pack(
-    context: Path, dockerfile: str, extra: Path | None = None, further: Sequence[tuple[str, Path]] = ()
+    context: Path, dockerfile: str, extra: Path | None = None, extra_contexts: Sequence[tuple[str, Path]] = ()
 ) -> IO[bytes]:
     """Write the archive to a temporary file that is deleted on close. `extra` is a Dockerfile from outside the context,
-    added under the name `dockerfile`. `further` lists additional contexts as (folder in the archive, path)."""
-    require_directories(context, further)
+    added under the name `dockerfile`. `extra_contexts` lists additional contexts as (folder in the archive, path)."""
+    require_directories(context, extra_contexts)
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
@@ -42,9 +42,9 @@ def pack(
                 tar.add(path, arcname=path.relative_to(context).as_posix(), recursive=False)
             if extra is not None:
                 tar.add(extra, arcname=dockerfile)
-            for folder, place in further:
-                for path in (place, *members(place, "")):
-                    tar.add(path, arcname=(folder / path.relative_to(place)).as_posix(), recursive=False)
+            for folder, source in extra_contexts:
+                for path in (source, *members(source, "")):
+                    tar.add(path, arcname=(folder / path.relative_to(source)).as_posix(), recursive=False)
         file.seek(0)
     except BaseException:
         file.close()

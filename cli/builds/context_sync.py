@@ -68,9 +68,9 @@ class DigestCache:
         directory = self._file.parent
         with suppress(OSError):
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            with tempfile.NamedTemporaryFile("w", dir=directory, delete=False) as fresh:
-                fresh.write(json.dumps(self._now))
-            Path(fresh.name).replace(self._file)
+            with tempfile.NamedTemporaryFile("w", dir=directory, delete=False) as temporary:
+                temporary.write(json.dumps(self._now))
+            Path(temporary.name).replace(self._file)
             for old in sorted(directory.iterdir(), key=os.path.getmtime)[:-_MAX_CACHED_CONTEXTS]:
                 old.unlink()
 
@@ -78,22 +78,26 @@ class DigestCache:
 class LocalContext:
     """A build context on this machine, with its additional contexts."""
 
-    def __init__(self, context: Path, dockerfile: str, further: Sequence[tuple[str, Path]] = ()) -> None:
-        """List the files. `further` has the folder in the mirror and the path of each additional context. Blocking.
-        Raises Invalid."""
+    def __init__(
+        self, context: Path, dockerfile: str, extra_contexts: Sequence[tuple[str, Path]] = ()
+    ) -> None:
+        """List the files. `extra_contexts` has the folder in the mirror and the path of each additional context.
+        Blocking. Raises Invalid."""
         folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
-        folders += [(folder, place.resolve(), ignore_file_of(place, "")) for folder, place in further]
+        folders += [
+            (folder, source.resolve(), ignore_file_of(source, "")) for folder, source in extra_contexts
+        ]
         self.name = hashlib.sha256(ascii((socket.gethostname(), folders)).encode()).hexdigest()[:32]
         """Identifies the mirror on the node."""
         self.accepted = False
         """Whether the node has answered, which shows that it supports synchronisation."""
-        self._paths = {PACKED: str(folders[0][1])} if further else {}
+        self._paths = {PACKED: str(folders[0][1])} if extra_contexts else {}
         known = DigestCache(self.name)
         try:
-            for folder, place, ignore_file in folders:
-                root = self._paths[folder] = str(place)
+            for folder, source, ignore_file in folders:
+                root = self._paths[folder] = str(source)
                 self._paths |= {
-                    f"{folder}/{name}": f"{root}/{name}" for name in included_names(place, ignore_file)
+                    f"{folder}/{name}": f"{root}/{name}" for name in included_names(source, ignore_file)
                 }
             self._listing = scan(self._paths.items(), known.digest)
         except OSError as error:
@@ -108,10 +112,10 @@ class LocalContext:
 
     async def dialogue(self, receive: Callable[[], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
         """Yield the messages that bring the node's mirror up to date. `receive` returns the node's next message."""
-        theirs = await receive()
+        remote = await receive()
         self.accepted = True
         for number, part in enumerate(split(self._listing)):
-            if part_digest(part) != theirs[number * PART_DIGEST_SIZE :][:PART_DIGEST_SIZE]:
+            if part_digest(part) != remote[number * PART_DIGEST_SIZE :][:PART_DIGEST_SIZE]:
                 yield json.dumps([number, part], separators=(",", ":")).encode()
         yield b""
         wanted: list[str] = []

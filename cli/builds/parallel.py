@@ -21,12 +21,12 @@ async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[o
     """Call `run` once for each image. The first failure cancels the other builds."""
     ordered = in_order(builds)
     finished = [asyncio.Event() for _ in ordered]
-    turns = asyncio.Semaphore(MAX_PARALLEL)
+    slots = asyncio.Semaphore(MAX_PARALLEL)
 
     async def run_after_predecessors(number: int, earlier: Collection[int]) -> None:
         for each in earlier:
             await finished[each].wait()
-        async with turns:
+        async with slots:
             await run(ordered[number])
         finished[number].set()
 
@@ -56,7 +56,7 @@ def _used_images(build: Build) -> frozenset[str] | None:
         named = bases(text, build.args)
     except (Invalid, OSError):
         return None
-    contexts = [place.removeprefix("docker-image://") for place in build.additional_contexts.values()]
+    contexts = [location.removeprefix("docker-image://") for location in build.additional_contexts.values()]
     return _names((*named, *contexts)) if all(named) else None
 
 

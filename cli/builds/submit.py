@@ -53,51 +53,61 @@ def request_for(build: Build) -> BuildImage:
 
 async def build_on(
     client: Client,
-    asked: BuildImage,
+    request: BuildImage,
     node: str,
-    say: node_client.Say,
+    on_progress: node_client.Say,
     logins: Mapping[str, str] | None = None,
 ) -> Identified:
     """Build on a node from a local directory, standard input ("-") or a URL. The registry `logins` default to this
     user's."""
-    contexts = asked.additional_contexts
-    folders = {name: Path(place).resolve() for name, place in contexts.items() if not _remote(place)}
-    travelling = asked.context != "-" and not _remote(asked.context)
-    places = {name: f"{PACKED}/{n}" if travelling else str(folders[name]) for n, name in enumerate(folders)}
-    asked = replace(
-        asked,
+    contexts = request.additional_contexts
+    folders = {name: Path(location).resolve() for name, location in contexts.items() if not _remote(location)}
+    is_local = request.context != "-" and not _remote(request.context)
+    locations = {name: f"{PACKED}/{n}" if is_local else str(folders[name]) for n, name in enumerate(folders)}
+    request = replace(
+        request,
         auths=credentials.registry_auths(warn) if logins is None else logins,
-        ssh=tuple(map(_agent, asked.ssh)),
-        additional_contexts={**contexts, **places},
+        ssh=tuple(map(_agent, request.ssh)),
+        additional_contexts={**contexts, **locations},
     )
-    if _remote(asked.context):
-        return await node_client.ask(client, asked, node=node, say=say)
-    further = [(places[name], folder) for name, folder in folders.items()]
-    if travelling and (built := await _build_from_mirror(client, asked, further, node, say)) is not None:
+    if _remote(request.context):
+        return await node_client.ask(client, request, node=node, say=on_progress)
+    extra_contexts = [(locations[name], folder) for name, folder in folders.items()]
+    if (
+        is_local
+        and (built := await _build_from_mirror(client, request, extra_contexts, node, on_progress))
+        is not None
+    ):
         return built
-    file, name = _pack_context(asked, further)
+    file, name = _pack_context(request, extra_contexts)
     with file:
-        question = replace(asked, context="-", dockerfile=name)
+        question = replace(request, context="-", dockerfile=name)
         return await node_client.ask(
-            client, question, node=node, data=context_archive.read_chunks(file), say=say
+            client, question, node=node, data=context_archive.read_chunks(file), say=on_progress
         )
 
 
 async def _build_from_mirror(
-    client: Client, asked: BuildImage, further: Sequence[tuple[str, Path]], node: str, say: node_client.Say
+    client: Client,
+    request: BuildImage,
+    extra_contexts: Sequence[tuple[str, Path]],
+    node: str,
+    on_progress: node_client.Say,
 ) -> Identified | None:
     """Build from the node's copy of the context, sending only the changes. Returns None if the context must be sent
     as an archive instead, because it has special or too many files, or the node is older than 0.3.0."""
-    place = Path(asked.context)
-    context_archive.require_directories(place, further)
-    name, outside = _dockerfile(asked)
-    text = asked.dockerfile_inline or dockerfile_text(place, str(outside.absolute()) if outside else name)
-    context = await asyncio.to_thread(LocalContext, place, name, further)
+    context_dir = Path(request.context)
+    context_archive.require_directories(context_dir, extra_contexts)
+    name, outside = _dockerfile(request)
+    text = request.dockerfile_inline or dockerfile_text(
+        context_dir, str(outside.absolute()) if outside else name
+    )
+    context = await asyncio.to_thread(LocalContext, context_dir, name, extra_contexts)
     if not text or not context.can_be_mirrored:
         return None
-    question = replace(asked, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
+    question = replace(request, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
     try:
-        return await node_client.converse(client, question, context.dialogue, node=node, say=say)
+        return await node_client.converse(client, question, context.dialogue, node=node, say=on_progress)
     except Invalid:
         if context.accepted:
             raise
@@ -118,27 +128,27 @@ def _agent(entry: str) -> str:
     return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
 
 
-def _pack_context(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
+def _pack_context(request: BuildImage, extra_contexts: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
     """Return the archive to send, and the Dockerfile's name in it."""
-    context, dockerfile = asked.context, asked.dockerfile
+    context, dockerfile = request.context, request.dockerfile
     if context == "-":
         data = sys.stdin.buffer.read()
         if data[257:262] == b"ustar" or data[:2] == b"\x1f\x8b":
             return io.BytesIO(data), dockerfile
         return context_archive.pack_dockerfile(data), "Dockerfile"
-    name, outside = _dockerfile(asked)
-    return context_archive.pack(Path(context), name, outside, further), name
+    name, outside = _dockerfile(request)
+    return context_archive.pack(Path(context), name, outside, extra_contexts), name
 
 
-def _dockerfile(asked: BuildImage) -> tuple[str, Path | None]:
+def _dockerfile(request: BuildImage) -> tuple[str, Path | None]:
     """Return the Dockerfile's name in the context ("" for the default), and its path if it is outside the
     context."""
-    place, path = Path(asked.context), Path(asked.dockerfile)
-    if not asked.dockerfile or asked.dockerfile_inline:
+    context_dir, path = Path(request.context), Path(request.dockerfile)
+    if not request.dockerfile or request.dockerfile_inline:
         return "", None
-    inside = path if path.is_absolute() else (place / path if (place / path).exists() else path)
+    inside = path if path.is_absolute() else (context_dir / path if (context_dir / path).exists() else path)
     if not inside.is_file():
         raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
-    if not inside.resolve().is_relative_to(place.resolve()):
+    if not inside.resolve().is_relative_to(context_dir.resolve()):
         return ".pyswarm.Dockerfile", inside
-    return inside.resolve().relative_to(place.resolve()).as_posix(), None
+    return inside.resolve().relative_to(context_dir.resolve()).as_posix(), None

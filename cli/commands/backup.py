@@ -60,13 +60,13 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
         count = asyncio.run(_save_state(config, file, passphrase))
         click.echo(f"Saved {count} objects in {file}.")
         return
-    fresh = file.with_name(f".{file.name}.part")
+    temporary = file.with_name(f".{file.name}.part")
     try:
-        count = asyncio.run(_save_state(config, fresh, passphrase))
-        more = current_app().run(lambda client: _append_data(client, fresh, passphrase, images, volumes))
-        fresh.replace(file)
+        count = asyncio.run(_save_state(config, temporary, passphrase))
+        more = current_app().run(lambda client: _append_data(client, temporary, passphrase, images, volumes))
+        temporary.replace(file)
     finally:
-        fresh.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
     click.echo(f"Saved {count} objects and {more} in {file}.")
 
 
@@ -106,11 +106,11 @@ async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
     sealer = await _sealer(config)
     store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
     try:
-        taken = await backup.take(store, SystemClock().now(), sealer.keys)
+        snapshot = await backup.take(store, SystemClock().now(), sealer.keys)
     finally:
         await store.close()
-    backup.save(taken, file, passphrase)
-    return len(taken.objects)
+    backup.save(snapshot, file, passphrase)
+    return len(snapshot.objects)
 
 
 async def _sealer(config: NodeConfig) -> Sealer:
@@ -129,12 +129,12 @@ async def _sealer(config: NodeConfig) -> Sealer:
         raise Locked
     stub = Stub(channel(f"unix:{vault_socket(config)}"))
     try:
-        answer: SealKeysResponse = await stub.unary("Vault.SealKeys", Empty())
+        response: SealKeysResponse = await stub.unary("Vault.SealKeys", Empty())
     except Unavailable:
         raise Locked from None
     finally:
         await stub.close()
-    return Sealer(*answer.keys)
+    return Sealer(*response.keys)
 
 
 @click.command(cls=GoCommand)

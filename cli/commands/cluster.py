@@ -411,10 +411,10 @@ def info(format: str) -> None:
     try:
         found, node = app.run(fetch)
     except (Unavailable, Locked):
-        alone = _local_info(app)
-        if alone is None:
+        local_info = _local_info(app)
+        if local_info is None:
             raise
-        state, found = alone
+        state, found = local_info
         shown, text = structs.info(found, None, state, manager=False), _local_info_text(state, found)
     else:
         shown, text = structs.info(found, node), info_text(found, node)

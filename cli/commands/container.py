@@ -183,14 +183,14 @@ async def stats(
     while True:
         found = [each for each in await _tasks(client, names) if everything or state(each) == "running"]
         tasks = {each.id: each for each in found}
-        figures = {each.task_id: each for each in await client.stats(list(tasks))}
+        usage = {each.task_id: each for each in await client.stats(list(tasks))}
         busy = {
-            id: shares.share(use, tasks[id].status.started_at) for id, use in figures.items() if id in tasks
+            id: shares.share(use, tasks[id].status.started_at) for id, use in usage.items() if id in tasks
         }
         shown = [
             stats_row(
                 Container(name=each.name, service=each.service_name, task=each),
-                figures.get(each.id),
+                usage.get(each.id),
                 busy.get(each.id, 0.0),
                 machines[each.node_id].resources.memory if each.node_id in machines else 0,
                 no_trunc,

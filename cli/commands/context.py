@@ -62,12 +62,12 @@ def _context_from_options(
 ) -> context_store.Stored:
     """Build a context from the options, taking unset values from the context `base` ("" for none). Raises Invalid if a
     required value is missing."""
-    words = pairs(endpoint.split(",")) if endpoint else {}
-    found = {word: value or words.get(word, "") for word, value in given.items()}
+    fields = pairs(endpoint.split(",")) if endpoint else {}
+    found = {field: value or fields.get(field, "") for field, value in given.items()}
     known = context_store.stored(base) if base else None
     host = found["host"] or (known.context.host if known else "")
-    certified = known is not None and bool(known.cert)
-    missing = [] if certified else [f"--{word}" for word in ("ca", "cert", "key") if not found[word]]
+    has_certificate = known is not None and bool(known.cert)
+    missing = [] if has_certificate else [f"--{field}" for field in ("ca", "cert", "key") if not found[field]]
     if host.startswith(ssh_address.SCHEME):
         ssh_address.parse_list(host)
         missing = missing if len(missing) < 3 else []  # the login itself can be the credential
@@ -81,8 +81,8 @@ def _context_from_options(
     if description is None:
         description = known.context.description if known else ""
 
-    def part(word: str, old: bytes) -> bytes:
-        return Path(found[word]).read_bytes() if found[word] else old
+    def part(field: str, old: bytes) -> bytes:
+        return Path(found[field]).read_bytes() if found[field] else old
 
     old = known or context_store.Stored(context_store.Context(name, host), b"", b"", b"")
     return context_store.Stored(
@@ -128,12 +128,12 @@ async def export(client: Client, name: str, file: str, user: str) -> None:
     from pyswarm.transport import pki
 
     key = pki.new_key()
-    answer = await client.issue_client(name, pki.create_request(key, name).decode(), user)
-    host = "tcp://" + ",".join(answer.managers)
-    made = context_store.Stored(
-        context_store.Context(name, host), answer.ca.encode(), answer.cert.encode(), key
+    response = await client.issue_client(name, pki.create_request(key, name).decode(), user)
+    host = "tcp://" + ",".join(response.managers)
+    stored = context_store.Stored(
+        context_store.Context(name, host), response.ca.encode(), response.cert.encode(), key
     )
-    data = context_store.packed(made)
+    data = context_store.packed(stored)
     if file == "-":
         sys.stdout.buffer.write(data)
         return
@@ -208,7 +208,7 @@ def inspect(names: tuple[str, ...], format: str) -> None:
     shown: list[Struct] = []
     for name in names or (current_app().context or context_store.current(),):
         description, host = _endpoint(name)
-        place = (
+        directory = (
             str(context_store.home() / "contexts" / name) if name != context_store.DEFAULT else "<IN MEMORY>"
         )
         shown.append(
@@ -217,7 +217,7 @@ def inspect(names: tuple[str, ...], format: str) -> None:
                     "Name": name,
                     "Metadata": {"Description": description},
                     "Endpoints": {"pyswarm": {"Host": host, "SkipTLSVerify": False}},
-                    "Storage": {"Path": place},
+                    "Storage": {"Path": directory},
                 }
             )
         )

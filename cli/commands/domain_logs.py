@@ -45,21 +45,21 @@ async def logs(
     Each line has the time, node, client, status, duration, response size and request. Every node keeps its last 10 to
     20 MiB of lines."""
     routes = _routes(await client.services(), names)
-    asked = ReadAccessLog(routes=routes, tail=parse_tail(tail), since=moment(since, current_app().now()))
+    request = ReadAccessLog(routes=routes, tail=parse_tail(tail), since=moment(since, current_app().now()))
     nodes = await ready(client)
 
     def show(entry: Entry) -> None:
         click.echo(json.dumps(entry) if format == "json" else _line(entry))
 
     history: list[Entry] = []
-    offsets = await asyncio.gather(*(_read(client, node, asked, history.append) for node in nodes))
+    offsets = await asyncio.gather(*(_read(client, node, request, history.append) for node in nodes))
     history.sort(key=lambda entry: entry["time"])
-    for entry in history[max(len(history) - asked.tail, 0) if asked.tail >= 0 else 0 :]:
+    for entry in history[max(len(history) - request.tail, 0) if request.tail >= 0 else 0 :]:
         show(entry)
     if follow:
         reached = ((node, offset) for node, offset in zip(nodes, offsets, strict=True) if offset is not None)
         await asyncio.gather(
-            *(_read(client, node, replace(asked, follow_from=at), show) for node, at in reached)
+            *(_read(client, node, replace(request, follow_from=at), show) for node, at in reached)
         )
 
 
@@ -76,17 +76,17 @@ def _routes(services: Sequence[Service], names: Sequence[str]) -> tuple[str, ...
 
 
 async def _read(
-    client: Client, node: Node, asked: ReadAccessLog, take: Callable[[Entry], None]
+    client: Client, node: Node, request: ReadAccessLog, on_entry: Callable[[Entry], None]
 ) -> int | None:
-    """Pass each of a node's entries to `take`. Returns where its log ends, or None if it could not be read."""
+    """Pass each of a node's entries to `on_entry`. Returns where its log ends, or None if it could not be read."""
     name = node.description.hostname or node.id
 
     def received(data: bytes) -> None:
         for entry in map(json.loads, data.splitlines()):
-            take({**entry, "route": entry["route"].partition("@")[2], "node": name})
+            on_entry({**entry, "route": entry["route"].partition("@")[2], "node": name})
 
     try:
-        return await ask_streaming(client, asked, received, node=node.id)
+        return await ask_streaming(client, request, received, node=node.id)
     except PyswarmError as error:
         warn(f"cannot read the access log of node {name}: {error}")
         return None
@@ -95,6 +95,6 @@ async def _read(
 def _line(entry: Entry) -> str:
     request = f"{entry['method']} {entry['host']}{entry['path']} {entry['protocol']}"
     shown = request.encode("unicode_escape").decode()  # keep control characters in a request off the terminal
-    answer = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
-    when = datetime.fromtimestamp(entry["time"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    return f"{when} {entry['node']} {entry['client']} {answer} {shown}"
+    response = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
+    timestamp = datetime.fromtimestamp(entry["time"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return f"{timestamp} {entry['node']} {entry['client']} {response} {shown}"

@@ -40,13 +40,13 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         if service.update_status is not None:
             found["updatestate"] = service.update_status.state
     if (volume := event.object.volume) is not None:
-        moments = {"copy": copied_at(volume), "backup": volume.backups.at, "startedFrom": volume.started_from}
+        times = {"copy": copied_at(volume), "backup": volume.backups.at, "startedFrom": volume.started_from}
         found |= {
             "node": volume.node_id,
             "error": "; ".join(failing(volume).values()),
             "lastMove": volume.trouble,
         }
-        found |= {key: rfc3339(int(at)) for key, at in moments.items() if at}
+        found |= {key: rfc3339(int(at)) for key, at in times.items() if at}
         if volume.move is not None:
             found |= {on_its_way(volume): volume.move.phase, "to": volume.move.to}
     if task is not None:
@@ -79,8 +79,8 @@ def struct(event: EventMessage) -> Struct:
 
 def line(event: EventMessage) -> str:
     """Format an event as `docker events` prints it without --format."""
-    more = ", ".join(f"{key}={value}" for key, value in event_attributes(event).items())
-    name = f" ({more})" if more else ""
+    attributes = ", ".join(f"{key}={value}" for key, value in event_attributes(event).items())
+    name = f" ({attributes})" if attributes else ""
     stamp = rfc3339_nanos(round(event.time * 1_000_000_000))
     return f"{stamp} {event.kind} {event.action} {event.id}{name}"
 
@@ -99,8 +99,8 @@ async def events(client: Client, filters: tuple[str, ...], format: str, since: s
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()
     first, last = moment(since, now), moment(until, now)
-    coming = client.events(values.filters(filters), after=1 if first else 0, marked=True)
-    async with aclosing(ending(coming, last, app.now, past=bool(first), marked=True)) as bounded:
+    stream = client.events(values.filters(filters), after=1 if first else 0, marked=True)
+    async with aclosing(ending(stream, last, app.now, past=bool(first), marked=True)) as bounded:
         async for event in bounded:
             if first <= event.time <= (last or event.time):
                 click.echo(executed(template, struct(event)) if template else line(event))

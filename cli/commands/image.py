@@ -105,19 +105,19 @@ async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str,
 async def _send_to_each(
     client: Client,
     where: Sequence[tuple[str, str]],
-    asked: NodeRequest[Answer],
-    say: node_client.Say | None = None,
+    request: NodeRequest[Answer],
+    on_progress: node_client.Say | None = None,
 ) -> list[Answer]:
     """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
-    answers: list[Answer] = []
+    responses: list[Answer] = []
     failures = inspection.Failures()
     for each, name in where:
         with failures.collect(f"node {name}" if name else ""):
-            answers.append(
-                await node_client.ask(client, asked, node=each, say=say or _progress_printer(name))
+            responses.append(
+                await node_client.ask(client, request, node=each, say=on_progress or _progress_printer(name))
             )
     failures.finish()
-    return answers
+    return responses
 
 
 def _progress_printer(name: str) -> node_client.Say:
@@ -204,11 +204,11 @@ async def list_images(
     if repository:
         pairs.append(("reference", repository))
     where = await targets(client, node, all_nodes)
-    answers = await _send_to_each(client, where, ListImages(all=everything))
+    responses = await _send_to_each(client, where, ListImages(all=everything))
     found = [
         (name, summary)
-        for (_, name), answer in zip(where, answers, strict=True)
-        for summary in structs.select_images(answer, pairs, app.now())
+        for (_, name), response in zip(where, responses, strict=True)
+        for summary in structs.select_images(response, pairs, app.now())
     ]
     shown = image_rows(found, app.now(), no_trunc)
     if quiet:
@@ -252,19 +252,19 @@ async def pull(client: Client, name: str, platform: str, quiet: bool, node: str,
     if values.tagged(name) != name:
         click.echo("Using default tag: latest")
     reference = values.tagged(name)
-    asked = PullImage(reference=reference, auth=credentials.registry_auth(reference), platform=platform)
+    request = PullImage(reference=reference, auth=credentials.registry_auth(reference), platform=platform)
     where = await targets(client, node, all_nodes)
     for target in where:
         if is_interactive() and not quiet:
             title = f"Pulling {reference}" + (f" on {target[1]}" if target[1] else "")
             async with activity(title, current_app().clock) as show:
-                answer = (await _send_to_each(client, [target], replace(asked, bars=True), show))[0]
+                response = (await _send_to_each(client, [target], replace(request, bars=True), show))[0]
         else:
-            answer = (await _send_to_each(client, [target], asked))[0]
+            response = (await _send_to_each(client, [target], request))[0]
         if not quiet:
-            click.echo(f"Digest: {answer['digest']}")
-            what = "Downloaded newer image" if answer.get("newer", True) else "Image is up to date"
-            click.echo(f"Status: {what} for {reference}")
+            click.echo(f"Digest: {response['digest']}")
+            outcome = "Downloaded newer image" if response.get("newer", True) else "Image is up to date"
+            click.echo(f"Status: {outcome} for {reference}")
     click.echo(_with_registry(reference))
 
 
@@ -285,13 +285,13 @@ def _with_registry(reference: str) -> str:
 async def push(client: Client, name: str, quiet: bool, node: str) -> None:
     """Upload an image to a registry."""
     reference = values.tagged(name)
-    asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
+    request = PushImage(reference=reference, auth=credentials.registry_auth(reference))
     target = await node_client.chosen(client, node)
-    answer = await node_client.ask(client, asked, node=target, say=_progress_printer(""))
+    response = await node_client.ask(client, request, node=target, say=_progress_printer(""))
     if quiet:
         click.echo(_with_registry(reference))
     else:
-        click.echo(f"{reference.rpartition(':')[2]}: digest: {answer.get('digest', '')}")
+        click.echo(f"{reference.rpartition(':')[2]}: digest: {response.get('digest', '')}")
 
 
 @image.command()
@@ -323,9 +323,9 @@ async def remove(
     failures = inspection.Failures()
     for name in names:
         with failures.collect(), suppress(NotFound) if force else nullcontext():
-            answers = await _send_to_each(client, where, RemoveImages(references=(name,), force=force))
-            for entry in (entry for answer in answers for entry in answer):
-                click.echo("\n".join(f"{word}: {what}" for word, what in entry.items()))
+            responses = await _send_to_each(client, where, RemoveImages(references=(name,), force=force))
+            for entry in (entry for response in responses for entry in response):
+                click.echo("\n".join(f"{action}: {subject}" for action, subject in entry.items()))
     failures.finish()
 
 
@@ -353,18 +353,18 @@ async def prune(
     everything = everything or "dangling=false" in filters
     if not pruning.confirmed(f"{UNUSED if everything else DANGLING}.", force):
         return
-    asked = await unused(client, everything, chosen)
-    answers = await _send_to_each(client, await targets(client, node, all_nodes), asked)
-    deleted = [name for answer in answers for name in answer.get("deleted") or ()]
+    request = await unused(client, everything, chosen)
+    responses = await _send_to_each(client, await targets(client, node, all_nodes), request)
+    deleted = [name for response in responses for name in response.get("deleted") or ()]
     pruning.print_deleted("Images", [f"deleted: {name}" for name in deleted])
-    reclaimed = sum(int(answer.get("reclaimed") or 0) for answer in answers)
+    reclaimed = sum(int(response.get("reclaimed") or 0) for response in responses)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
 
 
-async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> PruneImages:
-    """Build the request that prunes unused images. With `everything`, tagged images are pruned too."""
+async def unused(client: Client, all_images: bool, chosen: pruning.Chosen) -> PruneImages:
+    """Build the request that prunes unused images. With `all_images`, tagged images are pruned too."""
     return PruneImages(
-        all=everything,
+        all=all_images,
         before=chosen.before,
         labels=tuple(chosen.labels),
         without=tuple(chosen.without),
@@ -456,7 +456,7 @@ async def build(
     **limits: str | tuple[str, ...],
 ) -> None:
     """Build an image from a Dockerfile."""
-    asked = BuildImage(
+    request = BuildImage(
         context=path,
         dockerfile=file,
         tags=tuple(map(values.tagged, tag)),
@@ -477,10 +477,10 @@ async def build(
         limits={flag.replace("_", "-"): value for flag, value in limits.items() if value},
     )
     for each, name in await targets(client, node, all_nodes):
-        answer = await build_on(client, asked, each, stderr_printer(quiet, name))
-        click.echo(answer["id"])
+        response = await build_on(client, request, each, stderr_printer(quiet, name))
+        click.echo(response["id"])
         if iidfile is not None:
-            Path(iidfile).write_text(f"sha256:{answer['id']}")
+            Path(iidfile).write_text(f"sha256:{response['id']}")
 
 
 def build_args(given: Sequence[str]) -> dict[str, str]:

@@ -99,13 +99,13 @@ def _output(path: str | None) -> Generator[IO[bytes]]:
         yield sys.stdout.buffer
         sys.stdout.buffer.flush()
         return
-    fresh = Path(f"{path}.part")
+    temporary = Path(f"{path}.part")
     try:
-        with fresh.open("wb") as file:
+        with temporary.open("wb") as file:
             yield file
-        fresh.replace(path)
+        temporary.replace(path)
     finally:
-        fresh.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
 
 
 @contextmanager
@@ -135,16 +135,16 @@ async def load(client: Client, input: str | None, node: str, all_nodes: bool) ->
         raise Invalid("standard input can be read only once: --all-nodes needs --input")
     for each, name in where:
         with _input(input) as file:
-            answer = await node_client.ask(
+            response = await node_client.ask(
                 client, LoadImages(), node=each, data=context_archive.read_chunks(file)
             )
-        _print_loaded(answer["loaded"], name)
+        _print_loaded(response["loaded"], name)
 
 
 def _print_loaded(names: Sequence[str], node: str) -> None:
     for each in names:
-        word = "Loaded image ID" if each.startswith("sha256:") else "Loaded image"
-        click.echo(f"{node}: {word}: {each}" if node else f"{word}: {each}")
+        label = "Loaded image ID" if each.startswith("sha256:") else "Loaded image"
+        click.echo(f"{node}: {label}: {each}" if node else f"{label}: {each}")
 
 
 @click.command(cls=GoCommand)
@@ -160,7 +160,7 @@ async def import_image(
 ) -> None:
     """Import the contents from a tarball (a root file system) to create an image."""
     remote = source.startswith(("http://", "https://"))
-    asked = ImportImage(
+    request = ImportImage(
         source=source if remote else "-",
         name=values.tagged(name) if name else "",
         message=message or f"Imported from {source}",
@@ -169,5 +169,5 @@ async def import_image(
     target = await node_client.chosen(client, node)
     with nullcontext() if remote else _input(None if source == "-" else source) as file:
         data = context_archive.read_chunks(file) if file is not None else None
-        made = await node_client.ask(client, asked, node=target, data=data)
-    click.echo(f"sha256:{made['id']}")
+        image_id = await node_client.ask(client, request, node=target, data=data)
+    click.echo(f"sha256:{image_id['id']}")

@@ -68,7 +68,7 @@ def _task_with_container(lookups: Mapping[str, Lookup]) -> Lookup:
     return lookup
 
 
-async def _first_match(ref: str, lookups: Sequence[Lookup], what: str) -> Struct:
+async def _first_match(ref: str, lookups: Sequence[Lookup], noun: str) -> Struct:
     """Look `ref` up as each kind of object, in Docker's order, and return the first match.
 
     Raises NotFound if nothing matches.
@@ -78,7 +78,7 @@ async def _first_match(ref: str, lookups: Sequence[Lookup], what: str) -> Struct
             return await lookup(ref)
         except NotFound:
             continue
-    raise NotFound(f"no such {what}: {ref}")
+    raise NotFound(f"no such {noun}: {ref}")
 
 
 def _lookups(client: Client) -> Mapping[str, Lookup]:

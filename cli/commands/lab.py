@@ -76,7 +76,7 @@ def up(
     """Create the machines and form a cluster."""
     from cli.machine.lab import Lab
 
-    made = Lab.up(
+    created = Lab.up(
         name=name,
         directory=directory,
         managers=managers,
@@ -86,13 +86,13 @@ def up(
         private_dirs=private_dirs,
         join=not no_join,
     )
-    click.echo(_table(made, "", False), nl=False)
-    command = shlex.join(made.init_arguments()) if no_join else "node ls"
-    which = [
+    click.echo(_table(created, "", False), nl=False)
+    command = shlex.join(created.init_arguments()) if no_join else "node ls"
+    lab_flags = [
         *(("--lab", name) if name != "lab" else ()),
         *(("--lab-dir", str(directory)) if directory else ()),
     ]
-    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*which, 'm1'])} pyswarm {command}")
+    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*lab_flags, 'm1'])} pyswarm {command}")
 
 
 @lab.command(cls=GoCommand)
@@ -149,7 +149,7 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
 def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Simulate a machine failure: disconnect its network and kill all its processes."""
     found = _load(name, directory)
-    for each in [found.machine(which) for which in machine]:
+    for each in [found.machine(machine_name) for machine_name in machine]:
         each.kill()
         click.echo(each.name)
 
@@ -160,7 +160,7 @@ def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Boot machines that were killed. Only their disks are preserved."""
     found = _load(name, directory)
-    for each in [found.machine(which) for which in machine]:
+    for each in [found.machine(machine_name) for machine_name in machine]:
         each.start()
         click.echo(each.name)
 

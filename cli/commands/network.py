@@ -142,21 +142,21 @@ def pools(
                     f"multiple overlapping subnet configuration is not supported: {remove_one} and {other}"
                 )
 
-    def pool_for(network: _Subnet, what: str, text: str) -> int:
+    def pool_for(network: _Subnet, kind: str, text: str) -> int:
         for index, each in enumerate(found):
-            same = each.version == network.version
-            if same and network.network_address in each and network.broadcast_address in each:
+            same_family = each.version == network.version
+            if same_family and network.network_address in each and network.broadcast_address in each:
                 return index
-        raise Invalid(f"no matching subnet for {what} {text}: add one with --subnet")
+        raise Invalid(f"no matching subnet for {kind} {text}: add one with --subnet")
 
     chosen: dict[str, dict[int, str]] = {"range": {}, "gateway": {}}
-    for what, texts in (("range", ranges), ("gateway", gateways)):
+    for kind, texts in (("range", ranges), ("gateway", gateways)):
         for text in texts:
-            inside = _subnet(text) if what == "range" else ipaddress.ip_network(_address(text))
-            index = pool_for(inside, what, text)
-            if index in chosen[what]:
-                raise Invalid(f"cannot configure multiple {what}s on the same subnet {found[index]}")
-            chosen[what][index] = text
+            inside = _subnet(text) if kind == "range" else ipaddress.ip_network(_address(text))
+            index = pool_for(inside, kind, text)
+            if index in chosen[kind]:
+                raise Invalid(f"cannot configure multiple {kind}s on the same subnet {found[index]}")
+            chosen[kind][index] = text
     named: dict[int, dict[str, str]] = {}
     for name, text in values.pairs(auxiliary).items():
         index = pool_for(ipaddress.ip_network(_address(text)), "aux-address", text)

@@ -72,10 +72,10 @@ class Noun(Generic[T]):
 
 def group(noun: Noun[T]) -> LazyGroup:
     """Build the command group for secrets or configs."""
-    made = LazyGroup(noun.kind, help=f"Manage {noun.kind}s.")
+    commands = LazyGroup(noun.kind, help=f"Manage {noun.kind}s.")
     for command in (_create(noun), _ls(noun), _inspect(noun), _rm(noun)):
-        made.add_command(command)
-    return made
+        commands.add_command(command)
+    return commands
 
 
 def _create(noun: Noun[T]) -> click.Command:

@@ -59,7 +59,7 @@ _wait_options = option_set(
 
 
 async def converge(
-    client: Client, ids: Sequence[str], options: Mapping[str, Any], back: bool = False
+    client: Client, ids: Sequence[str], options: Mapping[str, Any], rolling_back: bool = False
 ) -> None:
     """Show the services' progress until they have converged, unless `--detach` was given."""
     if options.get("detach"):
@@ -67,13 +67,13 @@ async def converge(
     from cli.output.progress import wait
     from pyswarm.status.convergence.wait import Wait
 
-    what = Wait(
+    request = Wait(
         services=ids,
         timeout=options.get("timeout"),
-        rolling_back=back,
+        rolling_back=rolling_back,
         quiet=bool(options.get("quiet")),
     )
-    await wait(client, what, current_app().clock)
+    await wait(client, request, current_app().clock)
 
 
 @service.command("ls")
@@ -160,7 +160,7 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     changed = await client.rollback(await client.get(Service, name))
     click.echo(name)
-    await converge(client, [changed.id], options, back=True)
+    await converge(client, [changed.id], options, rolling_back=True)
 
 
 @service.command()

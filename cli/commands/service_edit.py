@@ -50,16 +50,16 @@ async def create(client: Client, image: str, **options: Any) -> None:
         spec = replace(spec, name=random_name(RandomIds()))
     if options["with_registry_auth"]:
         spec = with_auth(spec)
-    made = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
-    click.echo(made.id)
-    _warn_unpinned(made, options)
-    await converge(client, [made.id], options)
-    await show_addresses(client, [made.spec], wait=not options["detach"], write=warn)
+    service = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
+    click.echo(service.id)
+    _warn_unpinned(service, options)
+    await converge(client, [service.id], options)
+    await show_addresses(client, [service.spec], wait=not options["detach"], write=warn)
 
 
-def _warn_unpinned(made: Service, options: Mapping[str, Any]) -> None:
+def _warn_unpinned(service: Service, options: Mapping[str, Any]) -> None:
     """Print Docker's warning for an image that is not pinned to a digest."""
-    image = made.spec.task.container.image
+    image = service.spec.task.container.image
     if "@" not in image and not options["no_resolve_image"]:
         warn(
             f"image {image} could not be accessed on a registry to record\nits digest. Each node will access "
@@ -78,8 +78,8 @@ def _resolve(options: Mapping[str, Any]) -> str:
 async def update(client: Client, name: str, **options: Any) -> None:
     """Update a service."""
     found = await client.get(Service, name)
-    back = bool(options["rollback"])
-    if back:
+    rolling_back = bool(options["rollback"])
+    if rolling_back:
         changed = await client.rollback(found)
     else:
         spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
@@ -95,9 +95,9 @@ async def update(client: Client, name: str, **options: Any) -> None:
             ),
         )
     click.echo(name)
-    if options["image"] and not back:
+    if options["image"] and not rolling_back:
         _warn_unpinned(changed, options)
-    await converge(client, [changed.id], options, back)
+    await converge(client, [changed.id], options, rolling_back)
     if changed.spec.domains != found.spec.domains:
         await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)
 

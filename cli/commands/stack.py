@@ -156,11 +156,11 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
     removed: list[str] = []
     for name in names:
         try:
-            answer = await client.remove_stack(name)
+            response = await client.remove_stack(name)
         except NotFound:
             warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
             continue
-        for action in answer.actions:
+        for action in response.actions:
             click.echo(action_line(replace(action, action="remove")))
         removed.append(name)
     if not detach:

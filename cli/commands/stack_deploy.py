@@ -264,12 +264,12 @@ def _request(specs: StackSpecs, prune: bool, resolve_image: str, with_registry_a
 async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
     from compose.plan import summary
 
-    answer = await client.deploy(request)
+    response = await client.deploy(request)
     if not options.get("quiet"):
-        warn(summary(request.stack, Counter(each.action for each in answer.actions)))
-    for text in answer.warnings:
+        warn(summary(request.stack, Counter(each.action for each in response.actions)))
+    for text in response.warnings:
         warn(f"warning: {text}")
-    revision = answer.stack_revision
+    revision = response.stack_revision
     if revision is not None and revision.state == "pre_deploy":
         if options.get("detach"):
             click.echo(f"Revision {revision.number} of {request.stack} starts with its pre_deploy commands")
@@ -277,18 +277,18 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
         from cli.releases.rollout import pre_deploy
 
         await pre_deploy(client, revision, options)
-    for line in filter(None, map(action_line, answer.actions)):
+    for line in filter(None, map(action_line, response.actions)):
         click.echo(line)
-    if all(each.action == "unchanged" for each in answer.actions):
+    if all(each.action == "unchanged" for each in response.actions):
         click.echo(f"Stack {request.stack} is up to date")
     else:
         await _warn_of_nodes(client)
     if not options.get("detach"):
-        await _follow(client, request, answer, options)
+        await _follow(client, request, response, options)
 
 
 async def _follow(
-    client: Client, request: DeployRequest, answer: DeployResponse, options: Mapping[str, Any]
+    client: Client, request: DeployRequest, response: DeployResponse, options: Mapping[str, Any]
 ) -> None:
     """Show the deploy's progress until its services have converged. What that needs is imported only now, while the
     cluster is already working."""
@@ -296,9 +296,9 @@ async def _follow(
     from cli.releases import rollout
     from compose.deployment import waited_for
 
-    if answer.stack_revision is not None:
-        await rollout.follow(client, answer.stack_revision, options)
-    elif ids := await waited_for(client, request, answer):
+    if response.stack_revision is not None:
+        await rollout.follow(client, response.stack_revision, options)
+    elif ids := await waited_for(client, request, response):
         await converge(client, ids, options)
 
 
@@ -328,24 +328,24 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
         click.echo(f"Building {build.image}", err=True)
     if len(build.platforms) > 1:
         warn(f"warning: services.{build.service}.build.platforms: building only for the node's own platform")
-    asked = request_for(build)
+    request = request_for(build)
     lines: deque[str] = deque(maxlen=20)
     clock = current_app().clock
     started = clock.monotonic()
     try:
         if quiet or _verbose():
-            say_all: Say = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
-            return (await build_on(client, asked, node, say_all))["id"]
+            log_line: Say = lines.append if quiet else lambda line: warn(f"{build.image}: {line}")
+            return (await build_on(client, request, node, log_line))["id"]
         async with activity(f"Building {build.image}", clock) as show:
 
-            def say(line: str) -> None:
+            def on_progress(line: str) -> None:
                 lines.append(line)
                 show(line)
 
-            answer = await build_on(client, asked, node, say)
+            response = await build_on(client, request, node, on_progress)
         if is_interactive():
             click.echo(f"Built {build.image} in {clock.monotonic() - started:.1f} s", err=True)
-        return answer["id"]
+        return response["id"]
     except PyswarmError as error:
         output = "".join(f"\n  {line}" for line in lines)
         raise type(error)(f"services.{build.service}.build: {error}{output}") from None

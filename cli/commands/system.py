@@ -65,15 +65,15 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
         if node
         else [each.id for each in await node_client.ready(client)]
     )
-    answers = [await node_client.ask(client, DiskUse(), node=each) for each in chosen]
+    responses = [await node_client.ask(client, DiskUse(), node=each) for each in chosen]
     if verbose:
         if format:
             raise Invalid("--format and --verbose cannot be used together")
-        await _details(current_app(), client, chosen, answers)
+        await _details(current_app(), client, chosen, responses)
         return
-    shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
+    shown = [_row(title, [response.get(kind) or {} for response in responses]) for kind, title in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
-    if trashed := sum(answer["trash"]["size"] for answer in answers if "trash" in answer):
+    if trashed := sum(response["trash"]["size"] for response in responses if "trash" in response):
         warn(
             f"Removed volumes in the trash use another {human.decimal_size(trashed)}: see `pyswarm volume "
             "trash`."
@@ -81,7 +81,7 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
 
 
 async def _details(
-    app: App, client: Client, chosen: Sequence[str], answers: Sequence[dict[str, Any]]
+    app: App, client: Client, chosen: Sequence[str], responses: Sequence[dict[str, Any]]
 ) -> None:
     """Print the tables of `docker system df -v`: every image, container and volume on the nodes."""
     names = {each.id: each.description.hostname for each in await client.nodes()}
@@ -100,7 +100,7 @@ async def _details(
     click.echo("\nContainers space usage:\n")
     rows = [task.container_row(each, {}, {}, app.now(), False, sizes) for each in tasks]
     click.echo(formatted(rows, CONTAINERS), nl=False)
-    volumes = [each.get("volumes", {}).get("sizes", {}) for each in answers]
+    volumes = [each.get("volumes", {}).get("sizes", {}) for each in responses]
     click.echo("\nLocal Volumes space usage:\n")
     rows = [
         row(Name=name, Links=str(_links(tasks, name)), Size=human.decimal_size(size))
@@ -147,25 +147,25 @@ async def prune(
         raise Invalid(
             'the "until" filter is not supported with --volumes: the last use of a volume is not recorded'
         )
-    what = ["all networks not used by at least one container"]
+    items = ["all networks not used by at least one container"]
     plan = await plan_prune(client, chosen, named=False) if volumes else None
     if plan is not None:
         listed = "".join(f"\n      {line}" for line in plan.lines())
-        what.append(f"all anonymous volumes not used by at least one container{listed}")
-    what += [UNUSED if everything else DANGLING]
-    if not pruning.confirmed(":\n" + "".join(f"  - {each}\n" for each in what), force):
+        items.append(f"all anonymous volumes not used by at least one container{listed}")
+    items += [UNUSED if everything else DANGLING]
+    if not pruning.confirmed(":\n" + "".join(f"  - {each}\n" for each in items), force):
         return
     failures = inspection.Failures()
     await network.prune_unused(client, chosen, failures)
-    asked = await image.unused(client, everything, chosen)
-    answers = [
-        ("Images", await node_client.ask(client, asked, node=each.id))
+    request = await image.unused(client, everything, chosen)
+    responses = [
+        ("Images", await node_client.ask(client, request, node=each.id))
         for each in await node_client.ready(client)
     ]
     if plan is not None:
-        answers.append(("Volumes", await carry_out(client, plan, failures.collect)))
-    for kind, answer in answers:
-        pruning.print_deleted(kind, answer["deleted"])
-    reclaimed = sum(answer["reclaimed"] for _, answer in answers)
+        responses.append(("Volumes", await carry_out(client, plan, failures.collect)))
+    for kind, response in responses:
+        pruning.print_deleted(kind, response["deleted"])
+    reclaimed = sum(response["reclaimed"] for _, response in responses)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
     failures.finish()

@@ -133,9 +133,9 @@ async def ps(
     pairs = values.filters(filters)
     container_filters.check(pairs, MANAGERS)
     count = 1 if latest else last
-    asked = [(key, value) for key, value in pairs if key in MANAGERS]
+    server_filters = [(key, value) for key, value in pairs if key in MANAGERS]
     networks = {each.id: each.spec.name for each in await client.networks()}
-    found = [each for each in await client.tasks(asked) if each.status.container_id]
+    found = [each for each in await client.tasks(server_filters) if each.status.container_id]
     found.sort(key=lambda task: (-task.meta.created_at, task.id))
     found = container_filters.chosen(found, lambda each: container_filters.traits(each, networks), pairs)
     if not everything and not container_filters.any_state(pairs) and count < 0:

@@ -80,7 +80,7 @@ class Watch:
         nodes: Sequence[Node],
         services: Sequence[Service],
         tasks: Sequence[Task],
-        figures: Iterable[ContainerStats],
+        stats: Iterable[ContainerStats],
         height: int,
         machines: Iterable[api.Use] = (),
     ) -> str:
@@ -88,7 +88,7 @@ class Watch:
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
         by_node: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in nodes}
         by_service: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in services}
-        seen = {each.task_id: each for each in figures}
+        seen = {each.task_id: each for each in stats}
         for id, task in running.items():
             for use in (by_node.get(task.node_id), by_service.get(task.service_id)):
                 if use is not None:
@@ -98,31 +98,32 @@ class Watch:
         first = formatted([_node(each, by_node[each.id], by_machine.get(each.id)) for each in nodes], NODES)
         counts = counts_of(services, tasks)
         order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
-        room = max(3, height - first.count("\n") - 4)
+        max_rows = max(3, height - first.count("\n") - 4)
         shown = [
-            _service(each, by_service[each.id], rows.replicas(each, counts[each.id])) for each in order[:room]
+            _service(each, by_service[each.id], rows.replicas(each, counts[each.id]))
+            for each in order[:max_rows]
         ]
-        more = f"... and {len(order) - room} more\n" if len(order) > room else ""
-        return f"{first}\n{formatted(shown, SERVICES)}{more}"
+        overflow = f"... and {len(order) - max_rows} more\n" if len(order) > max_rows else ""
+        return f"{first}\n{formatted(shown, SERVICES)}{overflow}"
 
-    def _add(self, use: ResourceUsage, figures: ContainerStats | None, task: Task) -> None:
-        if figures is None:
+    def _add(self, use: ResourceUsage, stats: ContainerStats | None, task: Task) -> None:
+        if stats is None:
             return
-        received, sent = self._rates.of(figures)
-        use.cpu += self._shares.share(figures, task.status.started_at)
-        use.memory += figures.memory
+        received, sent = self._rates.of(stats)
+        use.cpu += self._shares.share(stats, task.status.started_at)
+        use.memory += stats.memory
         use.received += received
         use.sent += sent
 
 
-def _node(node: Node, use: ResourceUsage, whole: api.Use | None) -> Struct:
+def _node(node: Node, use: ResourceUsage, machine_usage: api.Use | None) -> Struct:
     """Return a node's row for `top`.
 
-    `whole` is the usage of the whole machine; if the agent does not report it, the row shows the total of the
+    `machine_usage` is the usage of the whole machine; if the agent does not report it, the row shows the total of the
     node's containers.
     """
-    cpu, memory = (whole.cpu, whole.memory) if whole else (use.cpu, use.memory)
-    scope = "" if whole else " (containers)"
+    cpu, memory = (machine_usage.cpu, machine_usage.memory) if machine_usage else (use.cpu, use.memory)
+    scope = "" if machine_usage else " (containers)"
     machine = node.description.resources
     processors = machine.nano_cpus / 1e9
     return row(
@@ -133,7 +134,9 @@ def _node(node: Node, use: ResourceUsage, whole: api.Use | None) -> Struct:
         Tasks=str(use.tasks),
         CPU=f"{cpu / processors * 100 if processors else 0:.1f}",
         Memory=f"{human.binary_size(memory)} / {human.binary_size(machine.memory)}{scope}",
-        Disk=f"{human.binary_size(whole.disk)} / {human.binary_size(whole.disk_size)}" if whole else "",
+        Disk=f"{human.binary_size(machine_usage.disk)} / {human.binary_size(machine_usage.disk_size)}"
+        if machine_usage
+        else "",
         Warnings=", ".join(dict.fromkeys(each.check for each in node.description.findings)),
     )
 
@@ -172,11 +175,11 @@ async def _machines(client: Client) -> Sequence[api.Use]:
 async def _watch(client: Client, once: bool) -> None:
     watch = Watch()
     while True:
-        nodes, services, tasks, figures, machines = await asyncio.gather(
+        nodes, services, tasks, stats, machines = await asyncio.gather(
             client.nodes(), client.services(), client.tasks(), client.stats(), _machines(client)
         )
         height = 10**6 if once else shutil.get_terminal_size().lines
-        text = watch.text(nodes, services, tasks, figures, height, machines)
+        text = watch.text(nodes, services, tasks, stats, height, machines)
         click.echo(text if once else f"{CLEAR}{time.strftime('%X')}\n{text}", nl=False)
         if once:
             return

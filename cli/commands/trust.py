@@ -73,15 +73,15 @@ def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
     root = ca.rotation.cert if ca.rotation is not None else ca.cert
     wanted = pki.key_id(root)
     signed = [node for node in nodes if node.description.certificate_issuer == wanted]
-    alone = [node for node in nodes if _trusts_only(node, root)] if ca.rotation is None else []
-    late = [n for n in nodes if not settled(n, root, wanted) or (ca.rotation is None and n not in alone)]
+    rotated = [node for node in nodes if _trusts_only(node, root)] if ca.rotation is None else []
+    pending = [n for n in nodes if not settled(n, root, wanted) or (ca.rotation is None and n not in rotated)]
     return Rotation(
         digest=pki.root_digest(root),
         certificates=len(signed),
-        roots=len(alone),
+        roots=len(rotated),
         nodes=len(nodes),
-        waiting=_names(node for node in late if node.status.state != NodeState.READY),
-        behind=_names(node for node in late if node.status.state == NodeState.READY),
+        waiting=_names(node for node in pending if node.status.state != NodeState.READY),
+        behind=_names(node for node in pending if node.status.state == NodeState.READY),
     )
 
 
@@ -99,10 +99,10 @@ def _trusts_only(node: Node, root: str) -> bool:
 def format_rotation(rotation: Rotation) -> str:
     """Format a rotation's progress as Docker does."""
     lines = [f"desired root digest: {rotation.digest}"]
-    for what, count in (("TLS certificates", rotation.certificates), ("CA certificates", rotation.roots)):
+    for label, count in (("TLS certificates", rotation.certificates), ("CA certificates", rotation.roots)):
         filled = BAR * count // max(rotation.nodes, 1)
         bar = ("=" * filled + ">")[:BAR].ljust(BAR)
-        lines.append(f"  rotated {what + ':':<18} [{bar}] {count}/{rotation.nodes} nodes")
+        lines.append(f"  rotated {label + ':':<18} [{bar}] {count}/{rotation.nodes} nodes")
     lines += [
         f"  waiting for {name}, which is down: if it does not come back, run `pyswarm node rm {name}`"
         for name in rotation.waiting

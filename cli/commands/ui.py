@@ -80,8 +80,8 @@ def _explain(port: int) -> None:
     """Print usage hints, including an SSH tunnel command if the user is logged in remotely."""
     if os.environ.get("SSH_CONNECTION"):
         click.echo(f"From your own machine: ssh -L {port}:127.0.0.1:{port} {socket.gethostname()}", err=True)
-    again = "Press Enter for a new link. " if sys.stdin.isatty() else ""
-    click.echo(f"The link works only once. {again}Press Ctrl-C to stop.", err=True)
+    renew_hint = "Press Enter for a new link. " if sys.stdin.isatty() else ""
+    click.echo(f"The link works only once. {renew_hint}Press Ctrl-C to stop.", err=True)
 
 
 def _has_browser() -> bool:

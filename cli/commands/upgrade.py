@@ -59,7 +59,7 @@ async def upgrade(
         run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
         async with run_concurrently(status.tick()):
             try:
-                steps = await run.plan(only, again=force)
+                steps = await run.plan(only, reinstall=force)
                 status.clear()
                 _announce(steps, chosen.version, check=check)
                 for step in () if check else steps:

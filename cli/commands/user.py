@@ -47,9 +47,9 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
         return ""
     if needed:
         return click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True)
-    more = f"{prompt} (leave empty for command-line access only)"
+    optional_prompt = f"{prompt} (leave empty for command-line access only)"
     return click.prompt(
-        more, default="", show_default=False, hide_input=True, confirmation_prompt=True, err=True
+        optional_prompt, default="", show_default=False, hide_input=True, confirmation_prompt=True, err=True
     )
 
 
@@ -115,15 +115,15 @@ async def remove(client: Client, names: tuple[str, ...]) -> None:
 def password(name: str, password_stdin: bool) -> None:
     """Set a user's password, or your own. This signs the user out of all web UI sessions."""
     app = current_app()
-    me = app.run(lambda client: client.info()).user
-    if not name and me is None:
+    current_user = app.run(lambda client: client.info()).user
+    if not name and current_user is None:
         raise click.UsageError("specify a user")
     current = ""
-    if me is not None and not any(grant.role == "admin" for grant in me.grants):
+    if current_user is not None and not any(grant.role == "admin" for grant in current_user.grants):
         current = (
             sys.stdin.readline().rstrip("\r\n")
             if password_stdin
             else click.prompt("Current password", hide_input=True, err=True)
         )
-    new = _password(password_stdin, f"New password for {name or (me.name if me else '')}")
+    new = _password(password_stdin, f"New password for {name or (current_user.name if current_user else '')}")
     app.run(lambda client: client.set_password(new, name=name, current=current))

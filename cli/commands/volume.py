@@ -193,8 +193,8 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
     copies = await copies_of(client, volumes)
 
     def struct(found: Volume) -> Struct:
-        theirs = [copy for copy in copies if copy.volume == found.spec.name]
-        return structs.volume(found, f"{base}/{found.spec.name}/_data", theirs)
+        volume_copies = [copy for copy in copies if copy.volume == found.spec.name]
+        return structs.volume(found, f"{base}/{found.spec.name}/_data", volume_copies)
 
     await inspection.inspect(volumes, lambda ref: client.get(Volume, ref), struct, format, strict=True)
 
@@ -220,8 +220,10 @@ async def update(client: Client, ref: str, node: str | None) -> None:
     if found.node_id != before.node_id and (risk := second_writer_warning(before, await client.nodes())):
         warn(f"warning: {risk}")
     if found.node_id not in ("", before.node_id):
-        there = [copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id]
-        warn(f"{found.spec.name}: {_describe_data(current_app(), found, there[0] if there else None)}")
+        existing = [
+            copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id
+        ]
+        warn(f"{found.spec.name}: {_describe_data(current_app(), found, existing[0] if existing else None)}")
     click.echo(found.spec.name)
 
 
@@ -232,10 +234,10 @@ def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:
     if volume.started_from:
         size = "" if copy.size is None else f" of {human.decimal_size(copy.size)}"
         return f"continues from a copy{size} as of {human.ago(volume.started_from, app.now()).lower()}"
-    held = (
+    description = (
         "the data on that node" if copy.size is None else f"the {human.decimal_size(copy.size)} on that node"
     )
-    return f"continues with {held}{_last_written(app, copy)}"
+    return f"continues with {description}{_last_written(app, copy)}"
 
 
 def _last_written(app: App, copy: Copy) -> str:

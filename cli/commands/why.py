@@ -93,9 +93,9 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
 async def _show(client: Client, answer: Answer) -> None:
     from pyswarm.status.convergence.wait import last_lines
 
-    first, *more = answer.said
+    first, *details = answer.said
     click.echo(paragraph(f"{answer.about}: {first}", rest="  "))
-    for text in more:
+    for text in details:
         click.echo(paragraph(text, "  ", "  "))
     lines = await last_lines(client, answer.log_of) if answer.log_of else []
     if lines:

@@ -78,8 +78,10 @@ def with_names(
 
 def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str]) -> ServiceSpec:
     mounts = spec.task.container.mounts
-    taken = {posixpath.normpath(each.target) for each in mounts}
-    more = (Mount(target=each) for each in sorted(declared) if posixpath.normpath(each) not in taken)
+    used_targets = {posixpath.normpath(each.target) for each in mounts}
+    declared_mounts = (
+        Mount(target=each) for each in sorted(declared) if posixpath.normpath(each) not in used_targets
+    )
     ids = RandomIds()
 
     def with_name(mount: Mount) -> Mount:
@@ -88,7 +90,7 @@ def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collecti
         source = known.get(mount.target) or f"{ids.new_id()}-{_SLOT}"
         return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
 
-    return with_container(spec, mounts=tuple(map(with_name, (*mounts, *more))))
+    return with_container(spec, mounts=tuple(map(with_name, (*mounts, *declared_mounts))))
 
 
 async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:

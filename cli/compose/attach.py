@@ -64,10 +64,10 @@ class Foreground:
         """The container whose exit caused the others to be stopped."""
         self._unhealthy = unhealthy_task_ids(scope.tasks)
 
-    async def run(self, *works: Awaitable[None]) -> int:
+    async def run(self, *work: Awaitable[None]) -> int:
         """Stream the logs until the containers exit, and return the exit code.
 
-        `works` are coroutines, such as the file watcher, that run concurrently and keep the command running
+        `work` are coroutines, such as the file watcher, that run concurrently and keep the command running
         even if no container is left. If one of them fails, its error is raised.
         """
         shown = [each for each in self._services() if short_name(each) in self._shown]
@@ -79,8 +79,8 @@ class Foreground:
                 names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
                 click.echo(f"Attaching to {', '.join(names)}")
             following = [log.follow()] if shown else []
-            async with run_concurrently(*following, *works) as running:
-                await self._watch(running, stay=bool(works))
+            async with run_concurrently(*following, *work) as running:
+                await self._watch(running, stay=bool(work))
                 if shown:
                     await log.drain(1.2)
                 return self._code()
@@ -101,12 +101,12 @@ class Foreground:
                 click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
                 await self._stop()
                 return
-            over = self._report_exits()
+            all_exited = self._report_exits()
             if self._first_exited is not None:
                 click.echo("Aborting on container exit...", err=True)
                 await self._stop()
                 return
-            if over and not stay:
+            if all_exited and not stay:
                 return
             for work in running:
                 if work.done():
@@ -121,8 +121,8 @@ class Foreground:
         """Report the containers that exited since the last check, and return whether all have exited. Raises
         NotStarted."""
         services = self._services()
-        mine = containers(services, self._scope.tasks)
-        for each in mine:
+        selected = containers(services, self._scope.tasks)
+        for each in selected:
             if each.task.id in self._codes or alive(each.task.status.state):
                 continue
             if stage(each.task) == "failed" and not each.restarts:
@@ -136,7 +136,7 @@ class Foreground:
         found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
             raise NotStarted("\n".join(problems))
-        return not found.waiting and all(each.over for each in mine)
+        return not found.waiting and all(each.over for each in selected)
 
     def _aborts_others(self, each: Container) -> bool:
         """Return whether this container's exit should stop the others."""
@@ -168,12 +168,12 @@ class Foreground:
         the abort, or of an interrupt.
         """
         if self._exit_code_from:
-            mine = [
+            selected = [
                 each
                 for each in containers(self._scope.services, self._scope.tasks)
                 if each.service == self._exit_code_from
             ]
-            codes = [self._codes[each.task.id] for each in mine if each.task.id in self._codes]
+            codes = [self._codes[each.task.id] for each in selected if each.task.id in self._codes]
             if self._first_exited is not None and self._first_exited.service == self._exit_code_from:
                 return exit_code(self._first_exited.task)
             return codes[0] if codes else (INTERRUPTED if self._interrupts else 143)

@@ -202,8 +202,8 @@ def _list_output(project: Project, kind: str) -> str:
     if kind == "images":
         found = [each.image or f"{project.name}-{name}" for name, each in sorted(project.services.items())]
     elif kind == "profiles":
-        everyone = [*project.services.values(), *project.disabled.values()]
-        found = sorted({name for each in everyone for name in each.profiles})
+        all_services = [*project.services.values(), *project.disabled.values()]
+        found = sorted({name for each in all_services for name in each.profiles})
     elif kind == "services":
         found = sorted(project.services)
     else:

@@ -60,20 +60,20 @@ async def cp(
     scope: Scope, everything: bool, archive: bool, follow_link: bool, index: int, source: str, target: str
 ) -> None:
     """Copy files/folders between a service container and the local filesystem. The container needs `tar`."""
-    service, inside, here, into = parse(source, target)
+    service, container_path, local_path, into = parse(source, target)
     report_step("Service", service, f"Copying {source} to {target}")
     tasks = _targets(scope, service, index, everything and into)
     if settings().dry_run:
         return
     for task in tasks:
         if into:
-            await _upload(scope, task, here, inside, archive, follow_link)
+            await _upload(scope, task, local_path, container_path, archive, follow_link)
         else:
-            await _download(scope, task, inside, here, archive, follow_link)
+            await _download(scope, task, container_path, local_path, archive, follow_link)
 
 
-def _targets(scope: Scope, service: str, index: int, everything: bool) -> list[Task]:
-    if not everything:
+def _targets(scope: Scope, service: str, index: int, all_replicas: bool) -> list[Task]:
+    if not all_replicas:
         return [scope.running(service, index)]
     found = containers(scope.chosen([service], one_offs=True), scope.tasks)
     return [each.task for each in found if each.runs]
@@ -84,25 +84,27 @@ async def _is_directory(scope: Scope, task: Task, path: str) -> bool:
     return code == 0
 
 
-async def _upload(scope: Scope, task: Task, here: str, inside: str, keep: bool, follow: bool) -> None:
-    if here == "-":
-        await unpack(scope, task, sys.stdin.buffer, inside)
+async def _upload(
+    scope: Scope, task: Task, local_path: str, container_path: str, keep: bool, follow: bool
+) -> None:
+    if local_path == "-":
+        await unpack(scope, task, sys.stdin.buffer, container_path)
         return
-    path = Path(here)
+    path = Path(local_path)
     if not path.exists() and not path.is_symlink():
-        raise NotFound(f"no such file or directory: {here}")
-    into = inside.endswith("/") or await _is_directory(scope, task, inside)
-    place = inside if into else posixpath.dirname(inside) or "/"
+        raise NotFound(f"no such file or directory: {local_path}")
+    into = container_path.endswith("/") or await _is_directory(scope, task, container_path)
+    directory = container_path if into else posixpath.dirname(container_path) or "/"
     # like Docker, copy a directory's contents when it is written as `directory/.`
-    name = "." if here.endswith("/.") else path.name if into else posixpath.basename(inside)
+    name = "." if local_path.endswith("/.") else path.name if into else posixpath.basename(container_path)
     if path.is_dir() and not into:
-        place, name = inside, "."
-        await output(scope.client, task.id, ("mkdir", "-p", inside))
+        directory, name = container_path, "."
+        await output(scope.client, task.id, ("mkdir", "-p", container_path))
     with tempfile.TemporaryFile() as file:
         with tarfile.open(fileobj=file, mode="w", dereference=follow) as tar:
             tar.add(path, arcname=name, filter=None if keep else owned_by_root)
         file.seek(0)
-        await unpack(scope, task, file, place)
+        await unpack(scope, task, file, directory)
 
 
 def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -112,17 +114,19 @@ def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
     return info
 
 
-async def unpack(scope: Scope, task: Task, archive: IO[bytes], place: str) -> None:
+async def unpack(scope: Scope, task: Task, archive: IO[bytes], directory: str) -> None:
     """Unpack an archive in a directory of a container. Raises CopyFailed."""
-    code, _, errors = await output(scope.client, task.id, ("tar", "-xf", "-", "-C", place), stdin=archive)
+    code, _, errors = await output(scope.client, task.id, ("tar", "-xf", "-", "-C", directory), stdin=archive)
     if code:
         raise CopyFailed(
             f"tar failed in the container: {errors.decode(errors='replace').strip() or f'exit code {code}'}"
         )
 
 
-async def _download(scope: Scope, task: Task, inside: str, here: str, keep: bool, follow: bool) -> None:
-    path = posixpath.normpath(inside)
+async def _download(
+    scope: Scope, task: Task, container_path: str, local_path: str, keep: bool, follow: bool
+) -> None:
+    path = posixpath.normpath(container_path)
     name = posixpath.basename(path)
     flags = "-chf" if follow else "-cf"
     argv = ("tar", flags, "-", "-C", posixpath.dirname(path) or "/", name or ".")
@@ -131,12 +135,12 @@ async def _download(scope: Scope, task: Task, inside: str, here: str, keep: bool
         if code:
             raise CopyFailed(f"tar failed in the container: {errors.decode(errors='replace').strip()}")
         file.seek(0)
-        if here == "-":
+        if local_path == "-":
             while data := file.read(1 << 16):
                 sys.stdout.buffer.write(data)
             return
         with tarfile.open(fileobj=file) as tar:
-            extract(tar, name or ".", Path(here), contents=inside.endswith("/."), keep=keep)
+            extract(tar, name or ".", Path(local_path), contents=container_path.endswith("/."), keep=keep)
 
 
 def extract(
@@ -145,13 +149,13 @@ def extract(
     """Unpack the entry `name` as `target`, or into `target` if that is a directory. Never writes outside that location,
     whatever the archive contains. Raises Invalid."""
     if target.is_dir():
-        place, renamed = target, "." if contents else name
+        directory, renamed = target, "." if contents else name
     elif str(target).endswith(os.sep):
         raise Invalid(f"{target} is not a directory")
     else:
-        place, renamed = target.parent, target.name
-    if not place.is_dir():
-        raise Invalid(f"no such directory: {place}")
+        directory, renamed = target.parent, target.name
+    if not directory.is_dir():
+        raise Invalid(f"no such directory: {directory}")
     for member in tar:
         rest = posixpath.relpath(member.name, name)
         member.name = posixpath.normpath(posixpath.join(renamed, rest))
@@ -160,6 +164,6 @@ def extract(
                 posixpath.join(renamed, posixpath.relpath(member.linkname, name))
             )
         try:
-            unpack_data(tar, member, place, keep=keep)
+            unpack_data(tar, member, directory, keep=keep)
         except tarfile.TarError as error:
             raise Invalid(f"rejected the archive from the container: {error}") from None

@@ -65,12 +65,14 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
     report_step("Image", reference, "Pulling")
     if settings().dry_run:
         return
-    asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
+    request = PullImage(reference=reference, auth=credentials.registry_auth(reference))
     if quiet or not _allows_free_text() or not is_interactive():
-        await node_client.ask(scope.client, asked, node=await scope.node())
+        await node_client.ask(scope.client, request, node=await scope.node())
     else:
         async with activity(f"Pulling {reference}", scope.app.clock) as show:
-            await node_client.ask(scope.client, replace(asked, bars=True), node=await scope.node(), say=show)
+            await node_client.ask(
+                scope.client, replace(request, bars=True), node=await scope.node(), say=show
+            )
     if not quiet:
         report_step("Image", reference, "Pulled")
 
@@ -269,8 +271,8 @@ async def _push(scope: Scope, image: str) -> None:
     report_step("Image", reference, "Pushing")
     if settings().dry_run:
         return
-    asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
-    await node_client.ask(scope.client, asked, node=await scope.node())
+    request = PushImage(reference=reference, auth=credentials.registry_auth(reference))
+    await node_client.ask(scope.client, request, node=await scope.node())
     report_step("Image", reference, "Pushed")
 
 

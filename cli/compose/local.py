@@ -72,14 +72,14 @@ def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
     found = set(names)
     growing = True
     while growing:
-        more = {
+        added = {
             name
             for name, service in project.services.items()
             for target, dependency in service.depends_on.items()
             if dependency.restart and target in found and name not in found
         }
-        found |= more
-        growing = bool(more)
+        found |= added
+        growing = bool(added)
     return frozenset(found)
 
 
@@ -262,7 +262,7 @@ class OneOff:
     """Start the process only once a client has attached."""
 
 
-def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
+def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
     """Return the spec of a one-off service for `compose run`, which runs one container of `spec` once.
 
     It gets the service's network aliases only with `aliases`, and its published ports only with
@@ -270,22 +270,22 @@ def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
     """
     container = spec.task.container
     service = container.labels.get(SERVICE_LABEL, spec.name.removeprefix(f"{stack}_"))
-    labels = {**_labels(stack, service, True), **what.labels}
+    labels = {**_labels(stack, service, True), **overrides.labels}
     args = container.args
-    if what.entrypoint is not None:
+    if overrides.entrypoint is not None:
         args = ()
-    if what.args is not None:
-        args = what.args
-    targets = {mount.target for mount in what.mounts}
-    names = {entry.partition("=")[0] for entry in what.env}
+    if overrides.args is not None:
+        args = overrides.args
+    targets = {mount.target for mount in overrides.mounts}
+    names = {entry.partition("=")[0] for entry in overrides.env}
     kept = tuple(each for each in container.env if each.partition("=")[0] not in names)
     networks = spec.task.networks
-    if not what.aliases:
+    if not overrides.aliases:
         networks = tuple(replace(each, aliases=(), addresses=(), mac_address="") for each in networks)
-    ports = (*(spec.endpoint.ports if what.service_ports else ()), *what.ports)
+    ports = (*(spec.endpoint.ports if overrides.service_ports else ()), *overrides.ports)
     return replace(
         spec,
-        name=what.name,
+        name=overrides.name,
         labels={
             **spec.labels,
             **labels,
@@ -296,17 +296,17 @@ def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
             container=replace(
                 container,
                 labels={**container.labels, **labels},
-                command=container.command if what.entrypoint is None else what.entrypoint,
+                command=container.command if overrides.entrypoint is None else overrides.entrypoint,
                 args=args,
-                env=(*kept, *what.env),
-                mounts=(*(m for m in container.mounts if m.target not in targets), *what.mounts),
-                user=what.user or container.user,
-                dir=what.workdir or container.dir,
-                cap_add=(*container.cap_add, *what.cap_add),
-                cap_drop=(*container.cap_drop, *what.cap_drop),
-                tty=what.tty,
-                open_stdin=what.stdin,
-                attach_first=what.attached,
+                env=(*kept, *overrides.env),
+                mounts=(*(m for m in container.mounts if m.target not in targets), *overrides.mounts),
+                user=overrides.user or container.user,
+                dir=overrides.workdir or container.dir,
+                cap_add=(*container.cap_add, *overrides.cap_add),
+                cap_drop=(*container.cap_drop, *overrides.cap_drop),
+                tty=overrides.tty,
+                open_stdin=overrides.stdin,
+                attach_first=overrides.attached,
             ),
             restart=RestartPolicy(condition="none"),
             networks=networks,

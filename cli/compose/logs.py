@@ -94,9 +94,9 @@ class LogFollower:
                 self._write(message)
             await asyncio.sleep(QUIET)
 
-    async def drain(self, most: float = 3.0) -> None:
-        """Wait until no more lines arrive, for at most `most` seconds."""
-        for _ in range(int(most / QUIET)):
+    async def drain(self, timeout: float = 3.0) -> None:
+        """Wait until no more lines arrive, for at most `timeout` seconds."""
+        for _ in range(int(timeout / QUIET)):
             before = self._lines
             await asyncio.sleep(QUIET)
             if self._lines == before:

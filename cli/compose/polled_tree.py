@@ -49,6 +49,6 @@ class PolledTree:
     def _paths(self) -> Iterator[Path]:
         for root in self._roots:
             yield Path(root)
-            for place, folders, files in os.walk(root):
+            for directory, folders, files in os.walk(root):
                 folders[:] = [name for name in folders if name != ".git"]
-                yield from (Path(place, name) for name in (*folders, *files))
+                yield from (Path(directory, name) for name in (*folders, *files))

@@ -92,8 +92,8 @@ def program(kind: str) -> str:
     """Find the provider's program: the Docker plugin `docker-TYPE`, else TYPE in PATH. Raises NotFound."""
     if not kind or "/" in kind:
         raise Invalid(f"provider type {kind!r} is not the name of a program")
-    for place in PLUGIN_DIRECTORIES:
-        path = Path(place).expanduser() / f"docker-{kind}"
+    for directory in PLUGIN_DIRECTORIES:
+        path = Path(directory).expanduser() / f"docker-{kind}"
         if os.access(path, os.X_OK):
             return str(path)
     found = shutil.which(f"docker-{kind}") or shutil.which(kind)
@@ -195,12 +195,12 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
     Without metadata, all options are allowed.
     """
     try:
-        whole: Any = json.loads(text)
+        document: Any = json.loads(text)
     except ValueError:
         return Metadata()
-    if not isinstance(whole, dict):
+    if not isinstance(document, dict):
         return Metadata()
-    commands = cast(Mapping[str, Any], whole)
+    commands = cast(Mapping[str, Any], document)
     if not any(isinstance(commands.get(each), dict) for each in ("up", "down")):
         return Metadata()
     part = commands.get(command)
@@ -218,11 +218,11 @@ def with_provider_variables(specs: StackSpecs, project: Project, provided: Provi
     """Return the specs with the providers' variables added to the environment of dependent services."""
     services: list[Any] = []
     for spec in specs.services:
-        more = provided.environment(project, spec.name.removeprefix(f"{specs.stack}_"))
-        if more:
-            names = {each.partition("=")[0] for each in more}
+        variables = provided.environment(project, spec.name.removeprefix(f"{specs.stack}_"))
+        if variables:
+            names = {each.partition("=")[0] for each in variables}
             container = spec.task.container
             kept = tuple(each for each in container.env if each.partition("=")[0] not in names)
-            spec = with_container(spec, env=(*kept, *more))
+            spec = with_container(spec, env=(*kept, *variables))
         services.append(spec)
     return replace(specs, services=tuple(services))

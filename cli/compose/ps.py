@@ -50,8 +50,8 @@ def container_row(each: Container, now: float, full: bool) -> Struct:
     """Build a row of `compose ps`."""
     spec, status = each.task.spec.container, each.task.status
     command = shlex.join([*(spec.command or ()), *(spec.args or ())])
-    again = each.restarts
-    state = container_state.state(each.task, again=again)
+    restarts = each.restarts
+    state = container_state.state(each.task, again=restarts)
     labels = {**spec.labels, **each.task.service_labels}
     return row(
         labels,
@@ -64,7 +64,7 @@ def container_row(each: Container, now: float, full: bool) -> Struct:
         Project=labels.get(STACK_LABEL, ""),
         CreatedAt=Time(rfc3339(each.task.meta.created_at)).shown(),
         RunningFor=human.ago(each.task.meta.created_at, now),
-        Status=container_state.described(each.task, now, again=again),
+        Status=container_state.described(each.task, now, again=restarts),
         State=state,
         Health=status.health if state == "running" or status.health == "starting" else "",
         ExitCode=exit_code(each.task) if state == "exited" else 0,
@@ -159,11 +159,13 @@ async def list_projects(
     for name in sorted({each.spec.labels[PROJECT_LABEL] for each in services}):
         if parts and not any(part in name for part in parts):
             continue
-        mine = [each for each in services if each.spec.labels[PROJECT_LABEL] == name]
-        states = [container_state.state(each.task) for each in containers(mine, tasks)]
+        members = [each for each in services if each.spec.labels[PROJECT_LABEL] == name]
+        states = [container_state.state(each.task) for each in containers(members, tasks)]
         if not everything and not {"running", "paused"} & set(states):
             continue
-        files = next((each.spec.labels[FILES_LABEL] for each in mine if FILES_LABEL in each.spec.labels), "")
+        files = next(
+            (each.spec.labels[FILES_LABEL] for each in members if FILES_LABEL in each.spec.labels), ""
+        )
         shown.append(row(Name=name, Status=summary(states) or "stopped", ConfigFiles=files))
     if format == "json":
         found = [{key: each[key] for key in ("Name", "Status", "ConfigFiles")} for each in shown]
@@ -202,13 +204,13 @@ async def port(scope: Scope, index: int, protocol: str, name: str, private: int)
 
 def event_action(before: Task | None, now: Task) -> str:
     """Return Docker's event action for a change of a container, or "" if there is none."""
-    was = container_state.state(before) if before is not None else ""
+    previous_state = container_state.state(before) if before is not None else ""
     state = container_state.state(now)
-    if state == was:
+    if state == previous_state:
         if before is not None and before.status.health != now.status.health and now.status.health:
             return f"health_status: {now.status.health}"
         return ""
-    if was == "paused" and state == "running":
+    if previous_state == "paused" and state == "running":
         return "unpause"
     actions = {
         "created": "create",
@@ -261,9 +263,9 @@ def _is_selected(service: Service, project: str, names: Sequence[str]) -> bool:
     return service.spec.labels.get(STACK_LABEL) == project and (not names or short_name(service) in names)
 
 
-def _show_event(each: Container, action: str, when: float, as_json: bool) -> None:
+def _show_event(each: Container, action: str, timestamp: float, as_json: bool) -> None:
     image = each.task.spec.container.image
-    stamp = rfc3339_nanos(round(when * 1_000_000_000))
+    stamp = rfc3339_nanos(round(timestamp * 1_000_000_000))
     identifier = each.task.status.container_id or each.task.id
     attributes = {"image": image, "name": each.name}
     if as_json:
@@ -310,10 +312,10 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
     services = scope.chosen(names)
     reported: dict[str, int] = {}
     while True:
-        mine = containers(services, scope.tasks)
-        if not mine:
+        members = containers(services, scope.tasks)
+        if not members:
             raise NotFound(f"no containers for project {scope.name}: {', '.join(names)}")
-        for each in mine:
+        for each in members:
             if not each.over or each.task.id in reported:
                 continue
             reported[each.task.id] = exit_code(each.task)
@@ -321,7 +323,7 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
         if down_project and reported:
             await _remove_project(scope)
             break
-        if all(each.task.id in reported for each in mine):
+        if all(each.task.id in reported for each in members):
             break
         await scope.wait_for_change()
         await scope.refresh()

@@ -152,16 +152,16 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     base = await _base(scope, specs, service, options)
     needed = local.closure(project, [service]) - {service}
     if not options["no_deps"] and (found := providers(project, [service])):
-        whole = with_provider_variables(
+        all_specs = with_provider_variables(
             replace(specs, services=(base,)), project, await provide(project, found, "up")
         )
-        base = whole.services[0]
+        base = all_specs.services[0]
         needed -= set(found)
     if settings().progress == "auto" and options["quiet"]:
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
-        how = UpOptions(no_recreate=True, remove_orphans=options["remove_orphans"])
-        await bring_up(scope, local.select_services(specs, needed), how)
+        up_options = UpOptions(no_recreate=True, remove_orphans=options["remove_orphans"])
+        await bring_up(scope, local.select_services(specs, needed), up_options)
     else:
         await _resources(scope, specs)
     tty = not options["no_tty"] and not options["detach"] and terminals()
@@ -172,11 +172,11 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     report_step("Container", spec.name, "Creating")
     if settings().dry_run:
         return 0
-    made = await _create(scope, spec)
+    created = await _create(scope, spec)
     if options["detach"]:
-        click.echo(made.spec.name)
+        click.echo(created.spec.name)
         return 0
-    foreground = Foreground(scope.client, made, _ProjectWatcher(scope, made), tty, stdin)
+    foreground = Foreground(scope.client, created, _ProjectWatcher(scope, created), tty, stdin)
     return await foreground.run(remove=bool(options["remove"]))
 
 
@@ -191,19 +191,19 @@ def has_input() -> bool:
 
 async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[str, Any]) -> ServiceSpec:
     """Make sure that the service's image is on the project's node, and return the service's spec for that node."""
-    mine = local.select_services(specs, [service])
+    selected = local.select_services(specs, [service])
     images = await prepare(
         scope,
-        mine,
+        selected,
         build=bool(options["build"]),
         pull=str(options["pull"]),
         quiet_build=bool(options["quiet_build"]),
         quiet_pull=bool(options["quiet_pull"]),
     )
-    whole = replace(
-        mine, services=tuple(each for each in specs.services if each.name == mine.services[0].name)
+    all_specs = replace(
+        selected, services=tuple(each for each in specs.services if each.name == selected.services[0].name)
     )
-    return local.localized(whole, scope.loaded(), await scope.node(), images).services[0]
+    return local.localized(all_specs, scope.loaded(), await scope.node(), images).services[0]
 
 
 async def _resources(scope: Scope, specs: StackSpecs) -> None:
@@ -276,9 +276,9 @@ def mount(text: str, project: Project) -> Mount:
 
 
 async def _create(scope: Scope, spec: ServiceSpec) -> Service:
-    made = await scope.client.create(spec, resolve_image="never")
-    assert isinstance(made, Service), "the manager returns the service that it created"
-    return made
+    created = await scope.client.create(spec, resolve_image="never")
+    assert isinstance(created, Service), "the manager returns the service that it created"
+    return created
 
 
 class OneOffWatcher(Protocol):
@@ -295,9 +295,9 @@ class OneOffWatcher(Protocol):
 
 
 class _ProjectWatcher:
-    def __init__(self, scope: Scope, made: Service) -> None:
+    def __init__(self, scope: Scope, created: Service) -> None:
         self._scope = scope
-        self._made = made
+        self._made = created
 
     async def task(self) -> Task | None:
         scope = self._scope
@@ -313,10 +313,12 @@ class _ProjectWatcher:
 class Foreground:
     """A one-off container attached to this process's streams."""
 
-    def __init__(self, client: Client, made: Service, watcher: OneOffWatcher, tty: bool, stdin: bool) -> None:
+    def __init__(
+        self, client: Client, created: Service, watcher: OneOffWatcher, tty: bool, stdin: bool
+    ) -> None:
         self._client = client
         self._watcher = watcher
-        self._made = made
+        self._made = created
         self._tty = tty
         self._stdin = stdin
         self._task: Task | None = None
@@ -353,8 +355,8 @@ class Foreground:
         if self._task is None or self._interrupts > 1:
             work.cancel()
             return
-        asked = Kill(task=self._task.id, signal=number.name)
-        self._sending.start(node_client.ask(self._client, asked, node=self._task.node_id))
+        kill = Kill(task=self._task.id, signal=number.name)
+        self._sending.start(node_client.ask(self._client, kill, node=self._task.node_id))
 
     async def _current_task(self) -> Task | None:
         """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
@@ -456,8 +458,8 @@ async def attach_command(
     sending = Background()
 
     def proxy(number: signal.Signals) -> None:
-        asked = Kill(task=task.id, signal=number.name)
-        sending.start(node_client.ask(scope.client, asked, node=task.node_id))
+        kill = Kill(task=task.id, signal=number.name)
+        sending.start(node_client.ask(scope.client, kill, node=task.node_id))
 
     try:
         with handling((*INTERRUPTS, signal.SIGHUP) if sig_proxy else (), proxy):

@@ -63,8 +63,8 @@ class UpOptions:
 
     def forces(self, service: str, stack: str) -> bool:
         """Return whether a service's containers must be recreated even if nothing changed."""
-        asked = not self.names or service.removeprefix(f"{stack}_") in self.names
-        return self.force_recreate if asked else self.always_recreate_deps
+        selected = not self.names or service.removeprefix(f"{stack}_") in self.names
+        return self.force_recreate if selected else self.always_recreate_deps
 
 
 async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
@@ -95,24 +95,24 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     if options.no_recreate:
         specs = _without_changes(scope, specs)
     previous = {each.id for each in scope.tasks}
-    answer = await scope.client.deploy(request(specs))
+    response = await scope.client.deploy(request(specs))
     wanted = {each.name: each for each in specs.services}
-    for each in answer.actions:
+    for each in response.actions:
         if each.kind != "service":
             _report(each)
         elif (spec := wanted.get(each.name)) is not None:
             forced = options.forces(each.name, scope.name)
             _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
-    for text in answer.warnings:
+    for text in response.warnings:
         note(text)
     await _orphans(scope, options.remove_orphans)
     if settings().dry_run:
         return []
     await scope.refresh()
-    mine = [each for each in scope.services if each.spec.name in wanted]
+    selected = [each for each in scope.services if each.spec.name in wanted]
     if not options.no_start:
-        await _recreate(scope, mine, previous, options)
-    return [each.id for each in mine]
+        await _recreate(scope, selected, previous, options)
+    return [each.id for each in selected]
 
 
 def _volume_renewal(options: UpOptions) -> anonymous_volumes.Renewed:
@@ -140,21 +140,21 @@ def _report(action: DeployAction) -> None:
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
     """Print one line per container of a service, showing what will happen to it."""
     previous = next((each for each in scope.services if each.spec.name == spec.name), None)
-    had = (
+    previous_containers = (
         {each.name: each for each in service_containers(previous, scope.tasks)}
         if previous is not None
         else {}
     )
-    same = previous is not None and not forced and (not changed or previous.spec.task == spec.task)
+    unchanged = previous is not None and not forced and (not changed or previous.spec.task == spec.task)
     for slot in range(1, spec.mode.replicas + 1):
-        current = had.get(container_name(spec, slot))
+        current = previous_containers.get(container_name(spec, slot))
         if current is None:
-            word = "Creating"
-        elif not same:
-            word = "Recreate"
+            verb = "Creating"
+        elif not unchanged:
+            verb = "Recreate"
         else:
-            word = "Running" if alive(current.task.status.state) else "Starting"
-        report_step("Container", container_name(spec, slot), word)
+            verb = "Running" if alive(current.task.status.state) else "Starting"
+        report_step("Container", container_name(spec, slot), verb)
 
 
 def _spec_for_create(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
@@ -227,27 +227,27 @@ async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]
     """Start stopped services, and recreate the containers of services that have exited. Returns the service ids."""
     ids: list[str] = []
     for each in services:
-        again = each.spec.stopped or has_exited_container(each, scope.tasks)
+        needs_start = each.spec.stopped or has_exited_container(each, scope.tasks)
         if settings().dry_run:
             report_step("Service", short_name(each), "Starting")
             continue
-        await scope.amend(each, local.started, force=again)
+        await scope.amend(each, local.started, force=needs_start)
         ids.append(each.id)
     return ids
 
 
 async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
     """Restart a service's containers and wait until all are running. Running containers keep their writable layer."""
-    mine = service_containers(service, scope.tasks)
-    again = [each for each in mine if each.runs]
-    if service.spec.stopped or len(again) < max(1, len(mine)):
-        old = {each.task.id for each in mine}
+    members = service_containers(service, scope.tasks)
+    running = [each for each in members if each.runs]
+    if service.spec.stopped or len(running) < max(1, len(members)):
+        old = {each.task.id for each in members}
         await scope.amend(service, local.started, force=True)
         if grace is not None:
             await wait_until_stopped(scope, [service.id], grace=grace, verb="Stopped", tasks=old)
         await wait_until_started(scope, [service.id])
         return
-    for each in again:
+    for each in running:
         report_step("Container", each.name, "Restarting")
         await node_client.ask(scope.client, Restart(task=each.task.id, timeout=grace), node=each.task.node_id)
         report_step("Container", each.name, "Started")
@@ -276,7 +276,7 @@ async def discard(
     ordered = list(reversed(with_dependencies(scope, services)))
     ids = {each.id for each in services}
     tasks = [each for each in scope.tasks if each.service_id in ids]
-    still = [each.name for each in containers(services, tasks) if not alive(each.task.status.state)]
+    exited = [each.name for each in containers(services, tasks) if not alive(each.task.status.state)]
     for each in [each for each in ordered if each in services]:
         if settings().dry_run:
             report_step("Service", short_name(each), "Removing")
@@ -288,5 +288,5 @@ async def discard(
         await node_client.removal(scope.client, tasks)
         if volumes:
             await anonymous_volumes.remove(scope, services, tasks)
-        for name in still:
+        for name in exited:
             report_step("Container", name, "Removed")

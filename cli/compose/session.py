@@ -57,16 +57,16 @@ def coloured() -> bool:
     return sys.stdout.isatty() and os.environ.get("TERM", "dumb") != "dumb" and "NO_COLOR" not in os.environ
 
 
-def report_step(kind: str, name: str, what: str) -> None:
+def report_step(kind: str, name: str, subject: str) -> None:
     """Report one progress step as Docker Compose does: ` Container shop-web-1  Started`."""
     form = settings().progress
     if form == "quiet":
         return
     if form == "json":
-        click.echo(json.dumps({"id": f"{kind} {name}", "status": what}), err=True)
+        click.echo(json.dumps({"id": f"{kind} {name}", "status": subject}), err=True)
         return
     prefix = "DRY-RUN MODE - " if settings().dry_run else ""
-    click.echo(f"{prefix} {kind} {name}  {what}", err=True)
+    click.echo(f"{prefix} {kind} {name}  {subject}", err=True)
 
 
 @dataclass(slots=True)
@@ -146,8 +146,8 @@ class Scope:
         for each in found:
             if container_state.state(each) == "running" and index in (0, each.slot):
                 return each
-        what = f'service "{name}" is not running'
-        raise NotFound(what + (f" container #{index}" if index else ""))
+        message = f'service "{name}" is not running'
+        raise NotFound(message + (f" container #{index}" if index else ""))
 
     def orphans(self) -> list[Service]:
         """Return the project's deployed services that are not in its Compose files, including one-offs."""
@@ -182,10 +182,10 @@ def _name_without_file(sources: Sources) -> str:
     try:
         begin([], sources.directory, sources.env_files, os.environ)
     except ComposeErrors:
-        around = load_environment(
+        environment = load_environment(
             sources.directory or Path.cwd(), [Path(each).absolute() for each in sources.env_files], os.environ
         )
-        return sources.project_name or around.get("COMPOSE_PROJECT_NAME", "")
+        return sources.project_name or environment.get("COMPOSE_PROJECT_NAME", "")
     return ""
 
 
@@ -245,9 +245,9 @@ def in_project(
     return wrap
 
 
-def refuse(flag: str, why: str) -> None:
+def refuse(flag: str, reason: str) -> None:
     """Raise Invalid for a Docker Compose flag that pyswarm does not support."""
-    raise Invalid(f"{flag} is not supported: {why}")
+    raise Invalid(f"{flag} is not supported: {reason}")
 
 
 def note(text: str) -> None:

@@ -94,8 +94,8 @@ def stage(task: Task) -> Stage:
     """Return the lifecycle stage that a container has reached."""
     status = task.status
     if terminal(status.state):
-        began = status.started_at or status.container_id or status.exit_code is not None
-        return "exited" if began and status.state in _DONE else "failed"
+        has_started = status.started_at or status.container_id or status.exit_code is not None
+        return "exited" if has_started and status.state in _DONE else "failed"
     if status.state == TaskState.RUNNING:
         return "healthy"
     if status.state == TaskState.STARTING and (status.started_at or status.pid or status.health):

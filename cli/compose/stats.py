@@ -46,16 +46,14 @@ class CpuShares:
     _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
     _shares: dict[str, float] = field(default_factory=dict[str, float])
 
-    def share(self, figures: ContainerStats, started: float) -> float:
+    def share(self, usage: ContainerStats, started: float) -> float:
         """Return the container's CPU usage, where 1.0 is one full CPU. `started` is the container's start time."""
-        last = self._last.get(figures.task_id)
+        last = self._last.get(usage.task_id)
         since, used = (last.timestamp, last.cpu_nanos) if last is not None else (started, 0)
-        if figures.timestamp > since:
-            self._shares[figures.task_id] = (
-                max(0, figures.cpu_nanos - used) / 1e9 / (figures.timestamp - since)
-            )
-            self._last[figures.task_id] = figures
-        return self._shares.get(figures.task_id, 0.0)
+        if usage.timestamp > since:
+            self._shares[usage.task_id] = max(0, usage.cpu_nanos - used) / 1e9 / (usage.timestamp - since)
+            self._last[usage.task_id] = usage
+        return self._shares.get(usage.task_id, 0.0)
 
 
 def stats_row(
@@ -111,17 +109,17 @@ async def _rows(
     names: Sequence[str],
     shares: CpuShares,
     memory: Mapping[str, int],
-    everything: bool,
+    include_stopped: bool,
     full: bool,
 ) -> list[Any]:
     found = containers(scope.chosen(names, one_offs=True), scope.tasks)
-    figures = {each.task_id: each for each in await scope.client.stats([each.task.id for each in found])}
+    usage = {each.task_id: each for each in await scope.client.stats([each.task.id for each in found])}
     shown: list[Any] = []
     for each in found:
         runs = container_state.state(each.task) == "running"
-        if not runs and not everything:
+        if not runs and not include_stopped:
             continue
-        use = figures.get(each.task.id) if runs else None
+        use = usage.get(each.task.id) if runs else None
         share = shares.share(use, each.task.status.started_at) if use is not None else 0.0
         shown.append(stats_row(each, use, share, memory.get(each.task.node_id, 0), full))
     return shown

@@ -89,11 +89,11 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
     """Create and start containers."""
     _check(options)
     aborts = options["abort_on_container_exit"] or options["exit_code_from"]
-    began = scope.app.now()
+    started_at = scope.app.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
-    meant = [] if options["no_deps"] and names else names or list(scope.loaded().services)
+    selected = [] if options["no_deps"] and names else names or list(scope.loaded().services)
     before = task_ids_by_name(scope)
-    ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=meant, **options))
+    ids = await bring_up(scope, specs, UpOptions.from_flags(names=names, providers=selected, **options))
     if options["no_start"] or settings().dry_run:
         return None
     if options["detach"] or options["until_healthy"]:
@@ -107,7 +107,7 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
         scope,
         ids,
         shown,
-        since=began,
+        since=started_at,
         prefix=not options["no_log_prefix"],
         monochrome=bool(options["no_color"]),
         timestamps=bool(options["timestamps"]),
@@ -221,8 +221,8 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
     """Restart service containers. Running containers restart in place; exited ones are replaced."""
     chosen = scope.chosen(names)
     if scope.project is not None and names and not no_deps:
-        more = local.dependents(scope.project, names)
-        chosen = [each for each in scope.chosen(()) if short_name(each) in more]
+        dependents = local.dependents(scope.project, names)
+        chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]
     chosen = [each for each in with_dependencies(scope, chosen) if each in chosen]
     if settings().dry_run:
         for each in chosen:

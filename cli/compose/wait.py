@@ -67,8 +67,8 @@ def startup_status(
     failed: list[str] = []
     keys: dict[str, object] = {}
     for service in services:
-        mine = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
-        for each in mine:
+        own = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
+        for each in own:
             completed = (
                 service.spec.name in completing and stage(each.task) == "exited" and not exit_code(each.task)
             )
@@ -86,7 +86,7 @@ def startup_status(
                     each.task.status.state,
                     change_key(pending_reason(each.task, now)),
                 )
-        waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(mine))
+        waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(own))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
             f"{each.name}: stopping"
@@ -135,12 +135,12 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
                     continue
                 if dependency.condition == "service_started" and stage(each.task) == "exited":
                     continue
-                what = f"exited ({exit_code(each.task)})"
+                outcome = f"exited ({exit_code(each.task)})"
                 if completed:
-                    what = f"didn't complete successfully: exit {exit_code(each.task)}"
+                    outcome = f"didn't complete successfully: exit {exit_code(each.task)}"
                 elif each.task.status.health == "unhealthy":
-                    what = "is unhealthy"
-                found.append(f"dependency failed to start: container {each.name} {what}")
+                    outcome = "is unhealthy"
+                found.append(f"dependency failed to start: container {each.name} {outcome}")
     return list(dict.fromkeys(found))
 
 
@@ -166,7 +166,7 @@ def unhealthy(
     needed = _depended_on(services, "service_healthy")
     found: list[str] = []
     for service in services:
-        mine = [
+        own = [
             task
             for task in tasks
             if task.service_id == service.id
@@ -174,7 +174,7 @@ def unhealthy(
             and task.id not in before
             and up_to_date(service, task)
         ]
-        names = sorted({container_of(service, task).name for task in mine})
+        names = sorted({container_of(service, task).name for task in own})
         if service.spec.name in needed:
             found += [f"dependency failed to start: container {name} is unhealthy" for name in names]
         elif service.id in ids:
@@ -249,15 +249,15 @@ async def wait_until_started(
     `task_ids_by_name`)."""
     already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()
-    patience = moved = asyncio.get_running_loop().time()
-    patience += REPORT_DELAY
+    last_progress = moved = asyncio.get_running_loop().time()
+    last_progress += REPORT_DELAY
     try:
         async with asyncio.timeout(timeout):
             while True:
                 await scope.refresh()
-                mine = [each for each in scope.services if each.id in ids]
+                own = [each for each in scope.services if each.id in ids]
                 found = startup_status(
-                    mine,
+                    own,
                     scope.tasks,
                     healthy=healthy,
                     now=scope.app.now(),
@@ -281,7 +281,7 @@ async def wait_until_started(
                     moved = asyncio.get_running_loop().time()
                 elif timeout is None and asyncio.get_running_loop().time() - moved >= STANDSTILL:
                     raise NotStarted("\n".join((reason, *found.waiting)))
-                if asyncio.get_running_loop().time() >= patience:
+                if asyncio.get_running_loop().time() >= last_progress:
                     for line in [
                         each for each in found.waiting if found.keys.get(each, each) not in reported
                     ]:
@@ -307,30 +307,30 @@ async def wait_until_stopped(
     kill_at = None if grace is None else loop.time() + grace
     services = [each for each in scope.services if each.id in ids]
     names: dict[str, str] = {}
-    everyone = await on_live_nodes(scope.client, scope.tasks)
+    all_tasks = await on_live_nodes(scope.client, scope.tasks)
     while True:
-        living = [each for each in _live_tasks(services, everyone) if tasks is None or each.task.id in tasks]
-        left = {each.task.id for each in living}
+        live = [each for each in _live_tasks(services, all_tasks) if tasks is None or each.task.id in tasks]
+        left = {each.task.id for each in live}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
             report_step("Container", names.pop(task_id), verb)
-        names |= {each.task.id: each.name for each in living}
-        if not living:
+        names |= {each.task.id: each.name for each in live}
+        if not live:
             break
         if kill_at is not None and loop.time() >= kill_at:
             kill_at = None
-            await signal_tasks(scope, [each.task for each in living], "SIGKILL")
+            await signal_tasks(scope, [each.task for each in live], "SIGKILL")
         with suppress(TimeoutError):
             async with asyncio.timeout_at(kill_at):
                 await scope.wait_for_change()
-        everyone = await on_live_nodes(scope.client, await scope.client.tasks(scope.label))
+        all_tasks = await on_live_nodes(scope.client, await scope.client.tasks(scope.label))
     await scope.refresh()
 
 
 def _live_tasks(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
     """Return every task that has or may soon have a process, including a replica's older tasks."""
     by_id = {service.id: service for service in services}
-    mine = (task for task in tasks if task.service_id in by_id)
-    return [container_of(by_id[task.service_id], task) for task in mine if alive(task.status.state)]
+    own = (task for task in tasks if task.service_id in by_id)
+    return [container_of(by_id[task.service_id], task) for task in own if alive(task.status.state)]
 
 
 async def signal_tasks(scope: Scope, tasks: Sequence[Task], signal: str) -> list[str]:

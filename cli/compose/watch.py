@@ -101,15 +101,15 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
             continue
         context = service.build.context if service.build is not None else ""
         for index, each in enumerate(service.develop.watch):
-            place = f"services.{name}.develop.watch[{index}]"
+            field_path = f"services.{name}.develop.watch[{index}]"
             if each.action not in _ACTIONS:
-                raise Invalid(f"{place}.action: {each.action!r} is not one of {', '.join(_ACTIONS)}")
+                raise Invalid(f"{field_path}.action: {each.action!r} is not one of {', '.join(_ACTIONS)}")
             if each.action.startswith("sync") and not each.target:
-                raise Invalid(f"{place}: {each.action} needs a target: the path in the container")
+                raise Invalid(f"{field_path}: {each.action} needs a target: the path in the container")
             if each.action == "rebuild" and service.build is None:
-                raise Invalid(f"{place}: rebuild needs a build section in service {name}")
+                raise Invalid(f"{field_path}: rebuild needs a build section in service {name}")
             if each.action == "sync+exec" and (each.exec is None or not each.exec.command):
-                raise Invalid(f"{place}: sync+exec needs exec.command")
+                raise Invalid(f"{field_path}: sync+exec needs exec.command")
             path = os.path.normpath(Path(project.directory) / each.path)
             found.append(
                 Rule(
@@ -155,13 +155,13 @@ def matched(rule: Rule, path: str) -> str | None:
 def plan(rules: Sequence[Rule], paths: Iterable[str]) -> list[PendingActions]:
     """Return one PendingActions per service affected by the changed paths, sorted by service name. If several rules of
     a service match a path, the first wins."""
-    works: dict[str, dict[str, Rule]] = {}
+    actions: dict[str, dict[str, Rule]] = {}
     for path in sorted(set(paths)):
         for rule in rules:
             if matched(rule, path) is None:
                 continue
-            works.setdefault(rule.service, {}).setdefault(path, rule)
-    return [_pending_actions(service, works[service]) for service in sorted(works)]
+            actions.setdefault(rule.service, {}).setdefault(path, rule)
+    return [_pending_actions(service, actions[service]) for service in sorted(actions)]
 
 
 def _pending_actions(service: str, changed: Mapping[str, Rule]) -> PendingActions:
@@ -204,30 +204,30 @@ class Tree:
 
     def add(self, directory: str, *, new: bool = False) -> None:
         """Watch a directory recursively. If it is `new`, the files already in it count as changed."""
-        for place, folders, files in os.walk(directory):
+        for folder, folders, files in os.walk(directory):
             folders[:] = [name for name in folders if name != ".git"]
-            self._watch_directory(place)
+            self._watch_directory(folder)
             if new:
-                self.changed.update(str(Path(place) / name) for name in files)
+                self.changed.update(str(Path(folder) / name) for name in files)
 
-    def _watch_directory(self, place: str) -> None:
-        if place in self._watched or not Path(place).is_dir():
+    def _watch_directory(self, folder: str) -> None:
+        if folder in self._watched or not Path(folder).is_dir():
             return
-        self._watched.add(place)
+        self._watched.add(folder)
 
         def changed(name: str) -> None:
-            path = str(Path(place) / name) if name else place
-            if not name and not Path(place).is_dir():
-                self._watched.discard(place)
+            path = str(Path(folder) / name) if name else folder
+            if not name and not Path(folder).is_dir():
+                self._watched.discard(folder)
             self.changed.add(path)
             if Path(path).is_dir() and path not in self._watched:
                 self.add(path, new=True)
             self.event.set()
 
         try:
-            self._inotify.add(Path(place), self._mask, changed)
+            self._inotify.add(Path(folder), self._mask, changed)
         except FileNotFoundError:
-            self._watched.discard(place)
+            self._watched.discard(folder)
 
     async def batch(self) -> set[str]:
         """Wait for the next burst of changes and return the changed paths."""
@@ -267,8 +267,8 @@ class Watcher:
             await self._initial()
             click.echo("Watch enabled", err=True)
             while True:
-                works = plan(self._rules, await tree.batch())
-                for work in works:
+                actions = plan(self._rules, await tree.batch())
+                for work in actions:
                     try:
                         await self._act(work)
                     except PyswarmError as error:
@@ -284,10 +284,10 @@ class Watcher:
             await self._scope.wait_for_change()
             await self._scope.refresh()
         paths = [
-            str(Path(place) / name)
+            str(Path(folder) / name)
             for rule in self._rules
             if rule.initial and rule.action.startswith("sync")
-            for place, _, files in os.walk(rule.path)
+            for folder, _, files in os.walk(rule.path)
             for name in files
         ]
         for work in plan([rule for rule in self._rules if rule.initial], paths):
@@ -336,7 +336,9 @@ class Watcher:
         click.echo(
             f'Syncing service "{work.service}" after {len(work.copies)} changes were detected', err=True
         )
-        gone = [inside for here, inside in work.copies if not os.path.lexists(here)]
+        gone = [
+            container_path for local_path, container_path in work.copies if not os.path.lexists(local_path)
+        ]
         for task in self._tasks(work.service):
             with archive(work.copies) as file:
                 await unpack(self._scope, task, file, "/")
@@ -348,8 +350,10 @@ class Watcher:
     async def _rebuild(self, name: str) -> None:
         click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)
         running = next((each.spec.mode.replicas for each in self._services(name)), 1)
-        how = UpOptions(build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",))
-        ids = await bring_up(self._scope, local.select_services(self._specs, [name]), how)
+        up_options = UpOptions(
+            build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",)
+        )
+        ids = await bring_up(self._scope, local.select_services(self._specs, [name]), up_options)
         await wait_until_started(self._scope, ids)
         click.echo(f'service "{name}" successfully built and recreated', err=True)
 
@@ -358,13 +362,13 @@ def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:
     """Pack the paths that still exist into a tar archive, owned by root, to be unpacked at /."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar:
-        for here, inside in copies:
-            if not os.path.lexists(here):
+        for local_path, container_path in copies:
+            if not os.path.lexists(local_path):
                 continue
             try:
-                info = owned_by_root(tar.gettarinfo(here, arcname=inside.lstrip("/")))
+                info = owned_by_root(tar.gettarinfo(local_path, arcname=container_path.lstrip("/")))
                 if info.isreg():
-                    with open(here, "rb") as data:
+                    with open(local_path, "rb") as data:
                         tar.addfile(info, data)
                 else:
                     tar.addfile(info)

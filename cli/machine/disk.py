@@ -55,8 +55,8 @@ def check_layers(state: Path) -> None:
     """Raise Fatal if the file system cannot hold containers' writable layers. The kernel refuses an overlay on another
     overlay (inside a container, for example), on NFS, FAT and others. This tries a mount in the nearest directory that
     exists."""
-    place = next(path for path in (state, *state.parents) if path.is_dir())
-    with tempfile.TemporaryDirectory(prefix=".pyswarm-check-", dir=place) as name:
+    existing = next(path for path in (state, *state.parents) if path.is_dir())
+    with tempfile.TemporaryDirectory(prefix=".pyswarm-check-", dir=existing) as name:
         lower, upper, work, merged = (Path(name) / part for part in ("lower", "upper", "work", "merged"))
         for path in (lower, upper, work, merged):
             path.mkdir()
@@ -71,7 +71,7 @@ def check_layers(state: Path) -> None:
             subprocess.run(["umount", str(merged)], check=True, capture_output=True)
             return
     raise Fatal(
-        f"{state} cannot hold containers' writable layers: it is on {_file_system(place)}, where the kernel cannot "
+        f"{state} cannot hold containers' writable layers: it is on {_file_system(existing)}, where the kernel cannot "
         "mount an overlay. Choose a directory on ext4, xfs or btrfs with --state-dir, or mount a volume there "
         f"({tried.stderr.strip().splitlines()[0] if tried.stderr.strip() else 'mount printed no error'})"
     )

@@ -85,11 +85,13 @@ def _check_this_machine(app: App) -> Report:
     config, more = None, ()
     with contextlib.suppress(NotFound):
         config = nodeconfig.load(app.state_dir)
-        trouble = nodeconfig.registration_problem(config).text
-        more = (Finding(check="managers", text=trouble, severe=True),) if trouble else ()
+        problem = nodeconfig.registration_problem(config).text
+        more = (Finding(check="managers", text=problem, severe=True),) if problem else ()
     now = app.now()
-    ways = health.connection_tests(config.managers if config else ())
-    return {socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=ways))))}
+    connections = health.connection_tests(config.managers if config else ())
+    return {
+        socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=connections))))
+    }
 
 
 async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool) -> Report:
@@ -97,8 +99,8 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     chosen = [await client.get(Node, name) for name in names] or nodes
     if fix:
         await doctor_fix.repair_networks(client, chosen)
-    answers = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
-    found = {node.description.hostname or node.id: each for node, each in zip(chosen, answers, strict=True)}
+    responses = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
+    found = {node.description.hostname or node.id: each for node, each in zip(chosen, responses, strict=True)}
     if names:
         return found
     cluster = (await client.info()).cluster
@@ -134,16 +136,16 @@ async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node
         text = f"the node is {node.status.state.name.lower()}"
         return (Finding(check="node", text=text, remedy=remedy, severe=True),)
     try:
-        answer = await ask(
+        response = await ask(
             client, Examine(now=app.now(), ways=tuple(required_ports(node, nodes))), node=node.id
         )
     except PyswarmError as error:
         return (Finding(check="node", text=str(error)),)
-    return _read(answer)
+    return _read(response)
 
 
-def _read(answer: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:
-    return tuple(Finding(**each) for each in answer)
+def _read(response: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:
+    return tuple(Finding(**each) for each in response)
 
 
 def required_ports(node: Node, nodes: Iterable[Node]) -> list[Way]:

@@ -47,9 +47,9 @@ async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
             continue
         name = node.description.hostname or node.id
         try:
-            made = await ask(client, RepairNetwork(), node=node.id)
+            repairs = await ask(client, RepairNetwork(), node=node.id)
         except PyswarmError as error:
             click.echo(f"{name}: {error}")
             continue
-        for what in made:
-            click.echo(f"{name}: repaired {what}")
+        for repair in repairs:
+            click.echo(f"{name}: repaired {repair}")

@@ -21,10 +21,10 @@ _GLIBC_MINORS = range(36, 16, -1)
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:
     """Download a version's packages into `scratch`. Raises NotFound with the package manager's error."""
-    here, origin = packing.installed(), packing.origin()
-    if here.kind == "deb":
+    installed, origin = packing.installed(), packing.origin()
+    if installed.kind == "deb":
         return _debian(version, scratch)
-    if here.kind == "checkout" or "dir_info" in origin:
+    if installed.kind == "checkout" or "dir_info" in origin:
         raise Invalid(
             f"pyswarm was installed from a checkout here, so {version} cannot be downloaded: check it out with git, "
             "run `make deb`, and pass the package"

@@ -251,9 +251,9 @@ def check_machine() -> None:
     if not _loads(LIBRARY[0]):
         missing[LIBRARY[1]] = LIBRARY[0]
     if missing:
-        what = ", ".join(sorted(missing.values()))
+        names = ", ".join(sorted(missing.values()))
         raise Fatal(
-            f"not installed: {what}. Install with: apt-get install {' '.join(sorted(missing))} "
+            f"not installed: {names}. Install with: apt-get install {' '.join(sorted(missing))} "
             "(or run `pyswarm setup`, which installs everything that a node needs)"
         )
 
@@ -463,15 +463,15 @@ def check_ports(config: NodeConfig) -> None:
     """Raise Conflict if a manager's port is in use, or Invalid if a listen address is not this machine's."""
     ports = config.ports
     listening = dict.fromkeys((config.listen_addr, "127.0.0.1"))
-    taken = [
+    in_use = [
         port
         for port in (ports.join, ports.api, ports.etcd_client, ports.etcd_peer)
         if any(_port_in_use(address, port, "--listen-addr") for address in listening)
     ]
-    if taken:
-        which = f"port {taken[0]} is" if len(taken) == 1 else f"ports {', '.join(map(str, taken))} are"
+    if in_use:
+        subject = f"port {in_use[0]} is" if len(in_use) == 1 else f"ports {', '.join(map(str, in_use))} are"
         raise Conflict(
-            f"{which} in use by another program: see `ss -ltnp`, stop it, or choose "
+            f"{subject} in use by another program: see `ss -ltnp`, stop it, or choose "
             "other ports (--listen-addr for joining, --api-port, --etcd-client-port, --etcd-peer-port)"
         )
     for address, flag in ((config.metrics_addr, "--metrics-addr"), (config.docker_addr, "--docker-addr")):
@@ -504,7 +504,7 @@ async def _ready(config: NodeConfig) -> InitResult:
     import asyncio
 
     watch = daemons.watch_startup(config, START_TIMEOUT)
-    began = time.monotonic()
+    started_at = time.monotonic()
     while True:
         reason = "the manager has not opened its socket"
         if config.socket.exists():
@@ -520,7 +520,7 @@ async def _ready(config: NodeConfig) -> InitResult:
             raise Unavailable(
                 f"the node did not become ready ({failure}): {reason}. Last log lines:\n{last_log_lines(config)}"
             )
-        await asyncio.sleep(daemons.poll_pause(time.monotonic() - began))
+        await asyncio.sleep(daemons.poll_pause(time.monotonic() - started_at))
 
 
 async def _result_if_ready(config: NodeConfig) -> InitResult | None:

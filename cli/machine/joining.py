@@ -127,13 +127,13 @@ async def _request_admission(
         etcd_version=await _etcd_version(),
     )
     try:
-        answer = await _request_certificate(target, ca.encode(), request)
+        response = await _request_certificate(target, ca.encode(), request)
     except Untrusted:
         raise PermissionDenied(
             f"the server at {host}:{port} has no certificate from the cluster's CA: the address is wrong, or the "
             "connection is being intercepted. The token was not sent"
         ) from None
-    return Admission(answer, ca, key)
+    return Admission(response, ca, key)
 
 
 async def _etcd_version() -> str:

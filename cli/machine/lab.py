@@ -88,10 +88,10 @@ class Machine:
     @property
     def environment(self) -> dict[str, str]:
         """The environment of every program on this machine. `environment.json` in its directory adds to it."""
-        here = {"PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
+        variables = {"PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
         with contextlib.suppress(FileNotFoundError):
-            here |= json.loads((self.directory / "environment.json").read_text())
-        return {**os.environ, **here}
+            variables |= json.loads((self.directory / "environment.json").read_text())
+        return {**os.environ, **variables}
 
     @property
     def python(self) -> str:
@@ -135,16 +135,16 @@ class Machine:
         """Run `pyswarm ARGUMENTS` on this machine and return its output. Raises Fatal with its error if it fails."""
         result = self.exec("pyswarm", *arguments, timeout=timeout)
         if result.returncode:
-            words = (result.stderr.strip() or result.stdout.strip()).removeprefix("Error: ")
-            raise Fatal(f"{self.name}: pyswarm {arguments[0]}: {words}")
+            message = (result.stderr.strip() or result.stdout.strip()).removeprefix("Error: ")
+            raise Fatal(f"{self.name}: pyswarm {arguments[0]}: {message}")
         return result.stdout
 
     # ------------------------------------------------------------------------------ what runs on it
 
     def processes(self) -> list[int]:
         """Return the pids in this machine's namespaces and in its containers' cgroups."""
-        mine = {path.stat().st_ino for path in self._namespaces()}
-        found = {pid for pid in _pids() if mine & _namespaces_of(pid)}
+        own_namespaces = {path.stat().st_ino for path in self._namespaces()}
+        found = {pid for pid in _pids() if own_namespaces & _namespaces_of(pid)}
         for group in self.cgroups():
             with contextlib.suppress(OSError):
                 found.update(int(line) for line in (group / "cgroup.procs").read_text().split())
@@ -484,23 +484,23 @@ class Lab:
 
     def partition(self, one: Machine, other: Machine, *, one_way: bool = False) -> None:
         """Drop all packets between two machines; with `one_way`, only those that `one` sends."""
-        self._cut(one, other, hears=one_way)
+        self._cut(one, other, can_receive=one_way)
         if not one_way:
-            self._cut(other, one, hears=False)
+            self._cut(other, one, can_receive=False)
 
-    def _cut(self, here: Machine, there: Machine, *, hears: bool) -> None:
-        """Drop the packets that `here` sends to `there`, and unless `hears`, those that it receives from it. The rules
-        run before all others, and also see forwarded packets."""
-        out = f"add rule inet {self.table} out ip daddr {there.address} drop"
-        arriving = f"add rule inet {self.table} arriving ip saddr {there.address} drop"
+    def _cut(self, source: Machine, target: Machine, *, can_receive: bool) -> None:
+        """Drop the packets that `source` sends to `target`, and unless `can_receive`, those that it receives from it.
+        The rules run before all others, and also see forwarded packets."""
+        out = f"add rule inet {self.table} out ip daddr {target.address} drop"
+        arriving = f"add rule inet {self.table} arriving ip saddr {target.address} drop"
         script = [
             f"add table inet {self.table}",
             f"add chain inet {self.table} out {{ type filter hook postrouting priority -400; }}",
             f"add chain inet {self.table} arriving {{ type filter hook prerouting priority -400; }}",
             out,
-            *([] if hears else [arriving]),
+            *([] if can_receive else [arriving]),
         ]
-        _call(*here.argv(["nft", "; ".join(script)]))
+        _call(*source.argv(["nft", "; ".join(script)]))
 
     def heal(self) -> None:
         """Remove all partitions. Killed machines stay down until `Machine.start` boots them."""

@@ -118,14 +118,14 @@ async def _manager_leave_error(config: NodeConfig) -> str:
             managers = [n for n in await client.nodes() if n.manager_status and n.manager_status.raft_id]
     except PyswarmError:
         return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"
-    staying = [n for n in managers if n.id != own.id]
-    if not staying:
+    remaining = [n for n in managers if n.id != own.id]
+    if not remaining:
         return text + (
             "Removing the last manager erases all current state of the swarm. Use `--force` to leave anyway"
         )
-    text += f"Removing it leaves {len(staying)} managers out of {len(managers)}. "
-    lost = [n for n in staying if n.manager_status and n.manager_status.reachability != "reachable"]
-    if 2 * len(lost) >= len(staying):
+    text += f"Removing it leaves {len(remaining)} managers out of {len(managers)}. "
+    lost = [n for n in remaining if n.manager_status and n.manager_status.reachability != "reachable"]
+    if 2 * len(lost) >= len(remaining):
         names = ", ".join(sorted(n.description.hostname or n.id for n in lost))
         return text + (
             f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
@@ -215,11 +215,11 @@ def _delete_state(state: Path, *, purge: bool) -> None:
     if not disk.is_ours(state):
         return
     agent = state / "agent"
-    doomed = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
+    to_delete = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
     if not purge and agent.is_dir():
-        doomed += [path for path in agent.iterdir() if path.name not in KEPT]
+        to_delete += [path for path in agent.iterdir() if path.name not in KEPT]
     # The settings go last: they mark the directory as pyswarm's if this is interrupted.
-    for path in (*state.glob(".node.json.*"), *reversed(doomed)):
+    for path in (*state.glob(".node.json.*"), *reversed(to_delete)):
         delete(path)
     for path in (agent, state):
         with contextlib.suppress(OSError):

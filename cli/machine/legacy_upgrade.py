@@ -46,7 +46,7 @@ _RELEASE_POLLS = 150
 """The number of attempts to remove the image, which a finished task may still be using."""
 
 
-async def prepare(client: Client, node: Node, files: Iterable[Path], patience: float) -> None:
+async def prepare(client: Client, node: Node, files: Iterable[Path], timeout: float) -> None:
     """Send the packages to the node. Raises Invalid if they cannot be installed there."""
     await clean(client, node)
     with tempfile.TemporaryDirectory() as scratch:
@@ -54,12 +54,12 @@ async def prepare(client: Client, node: Node, files: Iterable[Path], patience: f
         image = await asyncio.to_thread(_image_archive, Path(scratch), files, architecture)
         with image.open("rb") as archive:
             await ask(client, LoadImages(), node=node.id, data=context_archive.read_chunks(archive))
-    await _run(client, node, "check", patience)
+    await _run(client, node, "check", timeout)
 
 
-async def begin(client: Client, node: Node, patience: float) -> None:
+async def begin(client: Client, node: Node, timeout: float) -> None:
     """Start the upgrade of a node that was prepared."""
-    await _run(client, node, "begin", patience)
+    await _run(client, node, "begin", timeout)
 
 
 async def clean(client: Client, node: Node) -> None:
@@ -111,10 +111,10 @@ def _write_layer(target: Path, files: Iterable[Path]) -> None:
             layer.add(target.with_name(name), name)
 
 
-def _spec(node: Node, verb: str, patience: float) -> ServiceSpec:
+def _spec(node: Node, verb: str, timeout: float) -> ServiceSpec:
     container = ContainerSpec(
         image=_IMAGE,
-        command=("/usr/bin/python3", "-I", "/enter.pyz", verb, f"{patience:g}"),
+        command=("/usr/bin/python3", "-I", "/enter.pyz", verb, f"{timeout:g}"),
         mounts=(Mount(type="bind", source="/usr", target="/usr", read_only=True),),
         privileged=True,
         pids_mode="host",
@@ -131,11 +131,11 @@ def _spec(node: Node, verb: str, patience: float) -> ServiceSpec:
     )
 
 
-async def _run(client: Client, node: Node, verb: str, patience: float) -> None:
+async def _run(client: Client, node: Node, verb: str, timeout: float) -> None:
     """Run the container on the node until it exits. Raises Invalid with its output if it fails."""
-    service = cast("Service", await client.create(_spec(node, verb, patience), resolve_image="never"))
+    service = cast("Service", await client.create(_spec(node, verb, timeout), resolve_image="never"))
     try:
-        async with asyncio.timeout(2 * patience):
+        async with asyncio.timeout(2 * timeout):
             task = await _finished_task(client, service)
         if task.status.state != TaskState.COMPLETE:
             request = LogsRequest(tasks=(task.id,), stdout=True, stderr=True)
@@ -145,7 +145,7 @@ async def _run(client: Client, node: Node, verb: str, patience: float) -> None:
             )
     except TimeoutError:
         raise Unavailable(
-            f"the upgrade container did not finish within {2 * patience:.0f} s: check that the node is not drained or "
+            f"the upgrade container did not finish within {2 * timeout:.0f} s: check that the node is not drained or "
             "paused, or raise --timeout"
         ) from None
     finally:

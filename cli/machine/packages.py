@@ -25,20 +25,20 @@ class Packages:
     files: tuple[Path, ...]
 
 
-def chosen(what: Sequence[str], scratch: Path) -> Packages:
+def chosen(sources: Sequence[str], scratch: Path) -> Packages:
     """Return the packages that the arguments stand for: files, one version to download, or (without arguments) the
     version that is installed on this machine."""
-    if not what:
-        here = packing.installed()
+    if not sources:
+        installed = packing.installed()
         try:
-            packed = packing.pack(here.kind, scratch)
+            packed = packing.pack(installed.kind, scratch)
         except packing.Unpackable as error:
             raise Invalid(str(error)) from None
         return Packages(version_of(packed.name), (packed,))
-    if len(what) == 1 and not Path(what[0]).exists() and _VERSION.fullmatch(what[0]):
-        files = tuple(fetching.fetch(what[0], scratch))
+    if len(sources) == 1 and not Path(sources[0]).exists() and _VERSION.fullmatch(sources[0]):
+        files = tuple(fetching.fetch(sources[0], scratch))
         return Packages(version_of(files[0].name), files)
-    files = tuple(map(Path, what))
+    files = tuple(map(Path, sources))
     for file in files:
         if not file.is_file():
             raise NotFound(f"no such file: {file}: pass a package (.deb, .whl), or a version such as 1.2.0")
@@ -48,7 +48,8 @@ def chosen(what: Sequence[str], scratch: Path) -> Packages:
             f"have the versions {', '.join(sorted(versions))}" if versions else "are not pyswarm packages"
         )
         raise Invalid(
-            f"{', '.join(what)} {problem}: pass packages of one version, with the file names that they were built with"
+            f"{', '.join(sources)} {problem}: pass packages of one version, "
+            "with the file names that they were built with"
         )
     return Packages(versions.pop(), files)
 

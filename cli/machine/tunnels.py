@@ -43,17 +43,17 @@ async def probe_paths(client: Client, nodes: Sequence[Node]) -> ProbeResults:
     found = dict(zip(ready, await asyncio.gather(*map(probe_from, ready)), strict=True))
     names = {str(number): node.description.hostname for number, node in ready.items() if found[number]}
     return {
-        (names[str(number)], names[other]): answer
-        for number, answers in found.items()
-        for other, answer in answers.items()
+        (names[str(number)], names[other]): result
+        for number, results in found.items()
+        for other, result in results.items()
         if other in names
     }
 
 
-def path_findings(answers: ProbeResults, port: int) -> Iterator[Finding]:
+def path_findings(results: ProbeResults, port: int) -> Iterator[Finding]:
     """Yield one finding per faulty path, and a single one for a node that no other node reaches. Does no I/O."""
-    names = sorted({name for pair in answers for name in pair})
-    closed = {frozenset(pair) for pair, answer in answers.items() if answer["delay"] < 0}
+    names = sorted({name for pair in results for name in pair})
+    closed = {frozenset(pair) for pair, result in results.items() if result["delay"] < 0}
     isolated = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]
     if len(names) > 2 and len(isolated) < len(names):
         for name in isolated:
@@ -61,12 +61,12 @@ def path_findings(answers: ProbeResults, port: int) -> Iterator[Finding]:
             yield _blocked_finding(f"between {name} and the other nodes", port)
     for one, other in sorted(map(sorted, closed)):
         yield _blocked_finding(f"between {one} and {other}", port)
-    for (one, other), answer in sorted(answers.items()):
-        if one < other and answer["delay"] >= 0:
+    for (one, other), result in sorted(results.items()):
+        if one < other and result["delay"] >= 0:
             # A node with a smaller MTU sends no packets that are too large, so only the other one notices.
-            yield from _mtu_findings(one, other, (answer, answers.get((other, one), answer)))
-            if answer["delay"] > HIGH_LATENCY:
-                yield _latency_finding(one, other, answer["delay"])
+            yield from _mtu_findings(one, other, (result, results.get((other, one), result)))
+            if result["delay"] > HIGH_LATENCY:
+                yield _latency_finding(one, other, result["delay"])
 
 
 def _blocked_finding(where: str, port: int) -> Finding:
@@ -78,10 +78,10 @@ def _blocked_finding(where: str, port: int) -> Finding:
 
 
 def _mtu_findings(one: str, other: str, directions: Sequence[Passed]) -> Iterator[Finding]:
-    lossy = [answer for answer in directions if answer["delay"] >= 0 and not answer["large"]]
+    lossy = [result for result in directions if result["delay"] >= 0 and not result["large"]]
     if not lossy:
         return
-    mtu = min(answer.get("mtu", 0) for answer in lossy)
+    mtu = min(result.get("mtu", 0) for result in lossy)
     link, network = (mtu, mtu - _VXLAN_OVERHEAD) if mtu else ("PATH_MTU", f"PATH_MTU-{_VXLAN_OVERHEAD}")
     yield Finding(
         check="overlay",

@@ -135,7 +135,7 @@ class Upgrade:
 
     # ------------------------------------------------------------------------------ before any change
 
-    async def plan(self, only: Sequence[str], *, again: bool) -> Sequence[Step]:
+    async def plan(self, only: Sequence[str], *, reinstall: bool) -> Sequence[Step]:
         """Send the packages to the nodes that need them, and return those nodes in order. Nothing is installed yet.
         Raises Invalid with the reasons of all nodes that cannot install them."""
         nodes = await self._client.nodes()
@@ -143,7 +143,7 @@ class Upgrade:
         outdated = [
             node
             for node in upgrade_order(chosen)
-            if again or node.description.engine_version != self._packages.version
+            if reinstall or node.description.engine_version != self._packages.version
         ]
         for node in nodes:
             if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
@@ -175,11 +175,13 @@ class Upgrade:
     async def _step(self, node: Node) -> Step:
         """Send a node the packages that fit it, with any wheels that it lacks, and check that it can install them."""
         files = self._packages.files
-        here = await self._installed(node)
-        if here is None:
+        installed = await self._installed(node)
+        if installed is None:
             self._legacy_nodes.append(node)
         else:
-            files = [Path(file) for file in packing.matching_packages([str(file) for file in files], here)]
+            files = [
+                Path(file) for file in packing.matching_packages([str(file) for file in files], installed)
+            ]
         debs = [file for file in files if file.suffix != ".whl"]
         architecture = node.description.platform.architecture
         choice = wheels.WheelChoice(
@@ -188,7 +190,7 @@ class Upgrade:
         )
         sent: set[Path] = set()
         while True:
-            step = Step(node, [*debs, *choice.files], legacy=here is None)
+            step = Step(node, [*debs, *choice.files], legacy=installed is None)
             try:
                 await self._send_and_check(step, sent)
             except Invalid as error:
@@ -211,8 +213,8 @@ class Upgrade:
             return
         for file in step.files:
             if file not in sent:
-                take = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
-                await ask(self._client, take, node=step.node.id, data=_read_chunks(file))
+                request = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
+                await ask(self._client, request, node=step.node.id, data=_read_chunks(file))
                 sent.add(file)
         names = tuple(file.name for file in step.files)
         await ask(self._client, Install(packages=names, dry=True), node=step.node.id)
@@ -222,7 +224,7 @@ class Upgrade:
     async def upgrade_node(self, step: Step) -> str:
         """Upgrade one node, wait until it is healthy, and return a line that says so. Raises UpgradeFailed
         otherwise."""
-        began = self._clock.monotonic()
+        started_at = self._clock.monotonic()
         running = await self._running_tasks(step.node)
         self._show(f"{step.name}: {Stage.INSTALLING.text}")
         if step.legacy:
@@ -236,15 +238,15 @@ class Upgrade:
             )
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
         await self._wait_settled(step, SETTLE_TIMEOUT)
-        took = self._clock.monotonic() - began
-        done = f"{step.name}: upgraded to {self._packages.version} in {took:.0f} s"
+        elapsed = self._clock.monotonic() - started_at
+        done = f"{step.name}: upgraded to {self._packages.version} in {elapsed:.0f} s"
         return done + await self._restart_summary(step, running)
 
     async def _wait_healthy(self, step: Step, running: Mapping[str, str]) -> str:
         """Return "" once the node is healthy, or its problem when it has rolled back or a stage takes too long."""
         spent = dict.fromkeys(Stage, 0.0)
         while True:
-            asked = self._clock.monotonic()
+            started_at = self._clock.monotonic()
             try:
                 stage, problem = await self._check(step, running)
             except PyswarmError as error:  # its agent or a manager is restarting
@@ -253,7 +255,7 @@ class Upgrade:
                 return problem
             self._show(f"{step.name}: {stage.text}")
             await asyncio.sleep(POLL_PERIOD)
-            spent[stage] += self._clock.monotonic() - asked
+            spent[stage] += self._clock.monotonic() - started_at
 
     async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
         """Return the node's stage (None when there is nothing left to wait for) and its problem. It is healthy when it

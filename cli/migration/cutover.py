@@ -68,13 +68,13 @@ class Cutover:
     """Carries out the migration of one group, or reverses it, and records each phase in the journal."""
 
     def __init__(
-        self, client: Client, journal: Journal, record: Record, clock: Clock, say: Callable[[str], None]
+        self, client: Client, journal: Journal, record: Record, clock: Clock, report: Callable[[str], None]
     ) -> None:
         self._client = client
         self._journal = journal
         self._record = record
         self._clock = clock
-        self._report = say
+        self._report = report
         self._docker = DockerSide(client, record)
         self._names = names(record.group)
         self._volumes = copies(record.group)
@@ -106,7 +106,7 @@ class Cutover:
             await self._discard_copies()
             raise type(error)(f"{self._names} was not migrated, and Docker still runs it: {error}") from None
         self._enter(Phase.STOPPING)
-        began = self._clock.monotonic()
+        started_at = self._clock.monotonic()
         try:
             self._report(f"Stopping {self._names} in Docker")
             await self._docker.stop()
@@ -116,7 +116,7 @@ class Cutover:
         except (PyswarmError, OSError) as error:
             raise await self._revert_after_failure(error) from None
         self._enter(Phase.STARTING)
-        await self._start(timeout, requests, began)
+        await self._start(timeout, requests, started_at)
 
     async def continue_start(self, timeout: float | None) -> None:
         """Continue a migration that was interrupted while it started pyswarm."""
@@ -128,7 +128,7 @@ class Cutover:
         await self._start(timeout, [self._request(each) for each in self._record.group])
 
     async def _start(
-        self, timeout: float | None, requests: Sequence[DeployRequest], began: float | None = None
+        self, timeout: float | None, requests: Sequence[DeployRequest], started_at: float | None = None
     ) -> None:
         """Start the group in pyswarm, or return to Docker."""
         try:
@@ -142,8 +142,8 @@ class Cutover:
         self._enter(Phase.MIGRATED)
         took = (
             ""
-            if began is None
-            else f", and was healthy {healthy - began:.1f} s after Docker began to stop it"
+            if started_at is None
+            else f", and was healthy {healthy - started_at:.1f} s after Docker began to stop it"
         )
         self._report(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
 
@@ -164,9 +164,9 @@ class Cutover:
             socket=self._record.engine(volume.node).socket, name=volume.name, docker_name=volume.docker_name
         )
 
-    async def _send_command(self, volume: VolumeCopy, asked: ask.NodeRequest[T]) -> T:
+    async def _send_command(self, volume: VolumeCopy, request: ask.NodeRequest[T]) -> T:
         try:
-            return await node_client.ask(self._client, asked, node=self._record.engine(volume.node).node_id)
+            return await node_client.ask(self._client, request, node=self._record.engine(volume.node).node_id)
         except PyswarmError as error:
             raise type(error)(f"volume {volume.name} on {volume.node}: {error}") from None
 
@@ -250,8 +250,8 @@ class Cutover:
         copied: Sequence[VolumeCopy] = ()
         if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
             if not self._record.suffix:
-                moment = datetime.fromtimestamp(self._clock.now(), UTC)
-                self._record = replace(self._record, suffix=f".kept-{moment:%Y%m%d-%H%M%S}")
+                now = datetime.fromtimestamp(self._clock.now(), UTC)
+                self._record = replace(self._record, suffix=f".kept-{now:%Y%m%d-%H%M%S}")
                 self._enter(self._record.phase)
             if not urgent:
                 copied = await self._prepare_return(carry=carry)
@@ -331,20 +331,20 @@ class Cutover:
 
     async def _changed_volumes(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:
         volumes = self._volumes if volumes is None else volumes
-        same = await for_all(
+        unchanged = await for_all(
             volumes, lambda each: self._send_command(each, ask.CompareDockerVolume(**self._pair(each)))
         )
-        return [volume for volume, is_same in zip(volumes, same, strict=True) if not is_same]
+        return [volume for volume, is_same in zip(volumes, unchanged, strict=True) if not is_same]
 
     async def _copy_out(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> Spare:
         """Like `_copy_in`, from pyswarm into a spare Docker volume."""
         name = volume.docker_name + self._record.suffix
-        asked = ask.ExportDockerVolume(
+        request = ask.ExportDockerVolume(
             **self._pair(volume), spare=name, number=number, since=since, final=final
         )
-        return Spare(volume=volume, name=name, inode=await self._send_command(volume, asked))
+        return Spare(volume=volume, name=name, inode=await self._send_command(volume, request))
 
     async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
         """Complete the copies of all volumes that were written to. `copied` already have their second pass."""
@@ -409,9 +409,9 @@ class Cutover:
         for name in (*tasks, *tasks):  # twice, because a network stays while another stack uses it
             with suppress(NotFound):
                 await self._client.remove_stack(name)
-        for name, its in tasks.items():
-            await wait_until_gone(self._client, name, services={each.service_id for each in its})
-            await node_client.removal(self._client, its)
+        for name, service_tasks in tasks.items():
+            await wait_until_gone(self._client, name, services={each.service_id for each in service_tasks})
+            await node_client.removal(self._client, service_tasks)
 
     def _enter(self, phase: Phase) -> None:
         self._record = self._journal.write(replace(self._record, phase=phase))

@@ -156,8 +156,8 @@ class DockerSide:
             wanted = {each.id for each in self._services}
             for service in await self._call("GET", "/services?status=true") if wanted else ():
                 counts = service["ServiceStatus"]
-                least = 1 if "Global" in service["Spec"]["Mode"] else 0
-                if service["ID"] in wanted and counts["RunningTasks"] < max(counts["DesiredTasks"], least):
+                minimum = 1 if "Global" in service["Spec"]["Mode"] else 0
+                if service["ID"] in wanted and counts["RunningTasks"] < max(counts["DesiredTasks"], minimum):
                     found.append(service["Spec"]["Name"])
             return found
 

@@ -45,8 +45,8 @@ class Engine:
         if self.local:
             return await dockerd.call(self.socket, method, path, body)
         assert client is not None, "other machines are found only through a cluster"
-        asked = CallDocker(socket=self.socket, method=method, path=path, body=json.dumps(body))
-        async with aclosing(node_client.pieces(client, asked, node=self.node_id)) as response:
+        request = CallDocker(socket=self.socket, method=method, path=path, body=json.dumps(body))
+        async with aclosing(node_client.pieces(client, request, node=self.node_id)) as response:
             return dockerd.decoded(b"".join([data async for data in response]))
 
 
@@ -121,19 +121,21 @@ async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
             f"{error}. Run this as root on a machine with Docker, or specify --docker-socket"
         ) from None
     engines, unreachable = await _engines(client, sockets)
-    twin = next((engine for engine, its in engines if _identity(its) == _identity(info)), None)
+    same_engine = next(
+        (engine for engine, engine_info in engines if _identity(engine_info) == _identity(info)), None
+    )
     local = replace(
         local,
-        name=twin.name if twin else info["Name"],
-        node_id=twin.node_id if twin else "",
+        name=same_engine.name if same_engine else info["Name"],
+        node_id=same_engine.node_id if same_engine else "",
         swarm_id=_swarm_id(info),
     )
-    found = [(local, info), *(each for each in engines if each[0] is not twin)]
+    found = [(local, info), *(each for each in engines if each[0] is not same_engine)]
     names = [engine.name for engine, _ in found]
     if twice := sorted({name for name in names if names.count(name) > 1}):
         cause = unreachable.get(twice[0], "give each its own host name, and check --docker-socket")
         raise Invalid(f"two machines with Docker are named {twice[0]}: {cause}")
-    machines = await asyncio.gather(*(_machine(client, engine, its) for engine, its in found))
+    machines = await asyncio.gather(*(_machine(client, engine, engine_info) for engine, engine_info in found))
     details: dict[str, Json] = {}
     for container in machines[0].containers:
         if PROJECT_LABEL in container["Labels"] and TASK_LABEL not in container["Labels"]:

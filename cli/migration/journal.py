@@ -85,12 +85,12 @@ class Journal:
 
     def write(self, record: Record) -> Record:
         """Store the record durably, and return it."""
-        fresh = self._path(record).with_suffix(".new")
-        with open(fresh, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+        temporary = self._path(record).with_suffix(".new")
+        with open(temporary, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
             file.write(_FORMAT.dump_json(record, indent=1))
             file.flush()
             os.fsync(file.fileno())
-        fresh.replace(self._path(record))
+        temporary.replace(self._path(record))
         self._sync()
         return record
 

@@ -24,10 +24,10 @@ if TYPE_CHECKING:
 
 
 class Preparation:
-    def __init__(self, client: Client, record: Record, say: Callable[[str], None]) -> None:
+    def __init__(self, client: Client, record: Record, report: Callable[[str], None]) -> None:
         self._client = client
         self._record = record
-        self._report = say
+        self._report = report
         self._sources: dict[tuple[str, str], tuple[str, str]] = {}
         """The pinned name of each image that was copied from Docker, and the node that has it, by name and id."""
         self._present: set[tuple[str, str]] = set()
@@ -66,9 +66,9 @@ class Preparation:
         """The value passes through memory only, over the cluster's encrypted connections."""
         self._report(f"Copying secret {secret.name}")
         engine = self._record.engine(secret.node)
-        asked = ask.ReadDockerSecret(socket=engine.socket, container=secret.container, path=secret.path)
+        request = ask.ReadDockerSecret(socket=engine.socket, container=secret.container, path=secret.path)
         try:
-            async with aclosing(node_client.pieces(self._client, asked, node=engine.node_id)) as pieces:
+            async with aclosing(node_client.pieces(self._client, request, node=engine.node_id)) as pieces:
                 data = b"".join([each async for each in pieces])
         except PyswarmError as error:
             raise type(error)(f"secret {secret.name}: {error}") from None
@@ -79,14 +79,14 @@ class Preparation:
         """Bring the image that Docker runs, to which its tag may no longer point, to every node that may run the
         service, and return its pinned name. It is pulled if possible, so that later deploys ask the registry."""
         image = stack.images[service.name]
-        places = [each.id for each in desired.possible_nodes(stack, service, nodes)]
+        node_ids = [each.id for each in desired.possible_nodes(stack, service, nodes)]
         if image.digest:
             reference = f"{image.name}@{image.digest}"
             try:
-                for node in (each for each in places if (reference, each) not in self._present):
+                for node in (each for each in node_ids if (reference, each) not in self._present):
                     self._report(f"Pulling {image.name} on {_hostname(nodes, node)}")
-                    asked = ask.EnsureImage(reference=reference, auth=registry_auth(reference))
-                    await node_client.ask(self._client, asked, node=node)
+                    request = ask.EnsureImage(reference=reference, auth=registry_auth(reference))
+                    await node_client.ask(self._client, request, node=node)
                     self._present.add((reference, node))
                 return reference
             except PyswarmError as error:
@@ -100,8 +100,8 @@ class Preparation:
         image = replace(image, name=tagged(service.task.container.image.partition("@")[0]))
         pinned, source = await self._import(image)
         if stack.kind != "project":  # nodes that lack an image ask the leader first
-            places += [each.id for each in nodes if each.manager_status and each.manager_status.leader]
-        for node in (each for each in places if (pinned, each) not in self._present):
+            node_ids += [each.id for each in nodes if each.manager_status and each.manager_status.leader]
+        for node in (each for each in node_ids if (pinned, each) not in self._present):
             self._report(f"Sending image {image.name} to {_hostname(nodes, node)}")
             saved = node_client.pieces(self._client, ask.SaveImages(references=(pinned,)), node=source)
             async with aclosing(saved):
@@ -114,8 +114,8 @@ class Preparation:
         engine = self._record.engine(image.node)
         if (image.name, image.id) not in self._sources:
             self._report(f"Copying image {image.name} on {engine.name}")
-            asked = ask.ImportDockerImage(socket=engine.socket, id=image.id, name=image.name)
-            await node_client.ask(self._client, asked, node=engine.node_id)
+            request = ask.ImportDockerImage(socket=engine.socket, id=image.id, name=image.name)
+            await node_client.ask(self._client, request, node=engine.node_id)
             resolve = ask.ResolveImage(reference=image.name, built=True)
             resolved = await node_client.ask(self._client, resolve, node=engine.node_id)
             self._sources[image.name, image.id] = resolved["pinned"], engine.node_id

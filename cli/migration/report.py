@@ -77,17 +77,15 @@ def _downtime(group: Group) -> str:
 
 def state_line(record: Record) -> str:
     """Describe a group that is migrated, or whose migration was interrupted."""
-    back = f"`pyswarm migrate --back {names(record.group)}`"
+    back_command = f"`pyswarm migrate --back {names(record.group)}`"
     if record.phase == Phase.MIGRATED:
-        return f"{names(record.group)}: runs in pyswarm; {back} returns to Docker"
+        return f"{names(record.group)}: runs in pyswarm; {back_command} returns to Docker"
     if record.phase in (Phase.STOPPING, Phase.STARTING):
         return (
             f"{names(record.group)}: its migration was interrupted, and it may be down; `pyswarm migrate --apply "
-            f"{names(record.group)}` continues, and {back} returns to Docker"
+            f"{names(record.group)}` continues, and {back_command} returns to Docker"
         )
-    return (
-        f"{names(record.group)}: its return to Docker was interrupted, and it may be down; {back} continues"
-    )
+    return f"{names(record.group)}: its return to Docker was interrupted, and it may be down; {back_command} continues"
 
 
 def missing_cluster(inventory: Inventory) -> str:

@@ -135,16 +135,16 @@ class Session:
 
     async def _print_plan(self, client: Client | None) -> tuple[Inventory, list[Group]]:
         """Print the plan of the selected groups, and return them."""
-        inventory, everything = await self._plan(client)
+        inventory, all_groups = await self._plan(client)
         known = [
-            s.name for group in (*everything, *(each.group for each in self.journal.records())) for s in group
+            s.name for group in (*all_groups, *(each.group for each in self.journal.records())) for s in group
         ]
         if unknown := [each for each in self.stacks if each not in known]:
             raise NotFound(f"Docker runs no stack or project {unknown[0]}{did_you_mean(unknown[0], known)}")
         volumes = {name for machine in inventory.machines for name in machine.volumes}
         if unknown := sorted(self.volume_nodes.keys() - volumes):
             raise NotFound(f"--volume-node: Docker has no volume {unknown[0]}")
-        groups = [each for each in everything if self._is_selected(each)]
+        groups = [each for each in all_groups if self._is_selected(each)]
         if client is not None and not report.missing_cluster(inventory):
             groups = [await planner.validated(client, each, inventory) for each in groups]
         sizes = await docker.volume_sizes(client, inventory) if groups else {}
@@ -152,7 +152,7 @@ class Session:
             for stack in group:
                 click.echo("\n".join(report.stack_lines(stack, group, sizes, self._write(stack))))
         moved = [each.group for each in self.journal.records()]
-        for line in report.left_behind_lines(planner.left_behind(inventory, [*everything, *moved])):
+        for line in report.left_behind_lines(planner.left_behind(inventory, [*all_groups, *moved])):
             click.echo(line)
         return inventory, groups
 

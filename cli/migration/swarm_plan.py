@@ -41,22 +41,23 @@ def is_job(service: Json, tasks: Sequence[Json]) -> bool:
     spec = service["Spec"]
     if not {"Replicated", "Global"} & set(spec["Mode"]):
         return True
-    once = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") in ("none", "on-failure")
-    mine = [each for each in tasks if each.get("ServiceID") == service["ID"]]
-    last = max(mine, key=lambda each: each["CreatedAt"], default=None)
+    runs_once = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") in ("none", "on-failure")
+    service_tasks = [each for each in tasks if each.get("ServiceID") == service["ID"]]
+    last = max(service_tasks, key=lambda each: each["CreatedAt"], default=None)
     return (
-        once
+        runs_once
         and last is not None
         and last["Status"]["State"] == "complete"
-        and not active_tasks(mine, service["ID"])
+        and not active_tasks(service_tasks, service["ID"])
     )
 
 
 def active_tasks(tasks: Sequence[Json], service_id: str) -> list[Json]:
     """Return the service's tasks that have, or may have, a running container."""
-    mine = (each for each in tasks if each.get("ServiceID") == service_id and each.get("NodeID"))
+    service_tasks = (each for each in tasks if each.get("ServiceID") == service_id and each.get("NodeID"))
     return sorted(
-        (t for t in mine if t["Status"]["State"] in _ACTIVE), key=lambda t: (t.get("Slot", 0), t["ID"])
+        (t for t in service_tasks if t["Status"]["State"] in _ACTIVE),
+        key=lambda t: (t.get("Slot", 0), t["ID"]),
     )
 
 
@@ -259,9 +260,9 @@ class _Planner:
 
     def _attachments(self, spec: Json, key: str) -> Entry:
         attached: Entry = {}
-        for wish in spec["TaskTemplate"].get("Networks") or spec.get("Networks") or ():
+        for attachment in spec["TaskTemplate"].get("Networks") or spec.get("Networks") or ():
             found = next(
-                (n for n in self._inventory.networks if wish["Target"] in (n["Id"], n["Name"])), None
+                (n for n in self._inventory.networks if attachment["Target"] in (n["Id"], n["Name"])), None
             )
             if found is None or found["Name"] == "bridge":
                 # The list hides the Swarm ids of `host` and `bridge`, but a container shows which one it has.
@@ -281,11 +282,11 @@ class _Planner:
                 )
             self._networks[name] = found
             own = (found.get("Labels") or {}).get(STACK_LABEL) == self._name
-            aliases = [*(wish.get("Aliases") or ()), spec["Name"]]
+            aliases = [*(attachment.get("Aliases") or ()), spec["Name"]]
             network = self._key("networks", name, swarm_file.network(found) if own else {"external": True})
             attached[network] = present(
                 aliases=[each for each in dict.fromkeys(aliases) if each not in (key, f"{self._name}_{key}")],
-                driver_opts=wish.get("DriverOpts"),
+                driver_opts=attachment.get("DriverOpts"),
             )
         return present(networks=swarm_file.attachments(attached))
 

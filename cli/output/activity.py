@@ -94,7 +94,7 @@ def _draw(lines: list[str]) -> None:
 
     Line wrapping is turned off while drawing, because a line with wide characters may not fit.
     """
-    back = f"\x1b[{len(lines)}A" if lines else ""
+    cursor_up = f"\x1b[{len(lines)}A" if lines else ""
     body = "".join(f"{line}\x1b[K\n" for line in lines)
-    sys.stderr.write(f"\r\x1b[?7l{body}\x1b[J{back}\x1b[?7h")
+    sys.stderr.write(f"\r\x1b[?7l{body}\x1b[J{cursor_up}\x1b[?7h")
     sys.stderr.flush()

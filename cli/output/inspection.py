@@ -28,15 +28,15 @@ class Failures:
         self._kinds = kinds
 
     @contextmanager
-    def collect(self, of: str = "") -> Generator[None]:
+    def collect(self, name: str = "") -> Generator[None]:
         """Catch an error raised in the block and save it for `finish`.
 
-        `of` is the object's name, which is prefixed to an error that does not mention it.
+        `name` is the object's name, which is prefixed to an error that does not mention it.
         """
         try:
             yield
         except self._kinds as error:
-            self.errors.append(type(error)(f"{of}: {error}") if of else error)
+            self.errors.append(type(error)(f"{name}: {error}") if name else error)
 
     def finish(self) -> None:
         """Raise the collected errors (see the function `finish`)."""

@@ -43,7 +43,7 @@ def level_of(line: str) -> int:
             fields = json.loads(text)
             level = next((fields[key] for key in _KEYS if fields.get(key) is not None), "")
             if isinstance(level, (int, float)):  # numeric levels, as in pino and bunyan
-                return sum(level >= least for least in (30, 40, 50))
+                return sum(level >= threshold for threshold in (30, 40, 50))
             return _WORDS.get(str(level).lower(), -1)
     for pattern in _LEVEL_PATTERNS:
         if found := pattern.search(text[:200]):

@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 BAR = 30
 
 
-async def wait(client: Client, what: Wait, clock: Clock) -> None:
+async def wait(client: Client, goal: Wait, clock: Clock) -> None:
     """Show the services' progress until they have converged. Raises the same errors as `converged`."""
-    view = _view(sys.stderr, what.quiet)
+    view = _view(sys.stderr, goal.quiet)
     try:
-        await converged(client, what, clock, view)
+        await converged(client, goal, clock, view)
     finally:
         view.close()
 

@@ -24,7 +24,7 @@ ERROR_WIDTH = 30
 
 def replicas(service: Service, counts: ServiceCounts) -> str:
     """Format the REPLICAS column: `2/3`, `2/3 (max 1 per node)` or `1/2 (3/5 completed)`."""
-    mode, most = service.spec.mode, service.spec.task.placement.max_replicas
+    mode, max_replicas = service.spec.mode, service.spec.task.placement.max_replicas
     text = f"{counts.running}/{counts.desired}"
     if mode.kind == "replicated-job":
         return f"{text} ({counts.completed}/{mode.total_completions} completed)"
@@ -32,7 +32,7 @@ def replicas(service: Service, counts: ServiceCounts) -> str:
         return f"{text} ({counts.completed}/{counts.desired + counts.completed} completed)"
     if counts.completed:
         return f"{text} ({counts.completed}/{counts.completed + counts.desired} completed)"
-    return f"{text} (max {most} per node)" if most and mode.kind == "replicated" else text
+    return f"{text} (max {max_replicas} per node)" if max_replicas and mode.kind == "replicated" else text
 
 
 def services(found: Sequence[Service], counts: Mapping[str, ServiceCounts]) -> list[Struct]:

@@ -40,15 +40,15 @@ def fit_to_width(lines: Sequence[str], columns: int) -> list[str]:
             i for i, column in enumerate(zip(*rows[1:], strict=True)) if i == 0 or any(map(str.strip, column))
         ]
         rows = [[_FULL_ID.sub(r"\1", row[i]) if i == 0 else row[i] for i in kept_columns] for row in rows]
-    whole = [[*row] for row in rows]
-    while (over := _total_width(rows) - columns) > 0:
+    original = [[*row] for row in rows]
+    while (excess := _total_width(rows) - columns) > 0:
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         spare = [0 if rows[0][i] in _NAMES else wide - MIN_CELL_WIDTH for i, wide in enumerate(widths)]
         most = max(spare)
         if most <= 0:
-            return _fold_rows(whole, columns)  # truncating further would make the cells unreadable
+            return _fold_rows(original, columns)  # truncating further would make the cells unreadable
         index = spare.index(most)
-        keep = widths[index] - min(over, max(1, most // 2))
+        keep = widths[index] - min(excess, max(1, most // 2))
         for row in rows[1:]:
             row[index] = _truncate(row[index], keep, rows[0][index])
     return ["\t".join(row) for row in rows]

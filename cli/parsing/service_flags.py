@@ -206,12 +206,12 @@ def create_options(command: Command) -> Command:
         )
         for each in LISTS
     ]
-    more = [
+    extra = [
         click.option("--env-file", multiple=True, help="Read in a file of environment variables"),
         click.option("--mode", type=click.Choice(modes), default="replicated", help="Service mode"),
         click.option("--name", default="", help="Service name"),
     ]
-    return option_set(*lists, *more, *_scalars())(command)
+    return option_set(*lists, *extra, *_scalars())(command)
 
 
 def update_options(command: Command) -> Command:
@@ -221,13 +221,13 @@ def update_options(command: Command) -> Command:
         aliases = ("--domain",) if each.name == "domain" else ()
         lists.append(each.option(f"--{each.name}-add", *aliases, help=f"Add: {each.help}"))
         lists.append(each.option(f"--{each.name}-rm", help=f"Remove: {each.help}"))
-    more = [
+    extra = [
         click.option("--args", help="Service command args"),
         click.option("--force", is_flag=True, help="Force update even if no changes require it"),
         click.option("--image", help="Service image tag"),
         click.option("--rollback", is_flag=True, help="Rollback to previous specification"),
     ]
-    return option_set(*lists, *more, *_scalars())(command)
+    return option_set(*lists, *extra, *_scalars())(command)
 
 
 class Flags:

@@ -78,11 +78,11 @@ def _env_file(path: str) -> list[str]:
     return [line for line in lines if line and not line.startswith("#")]
 
 
-def csv_fields(text: str, what: str) -> list[tuple[str, str | None]]:
+def csv_fields(text: str, noun: str) -> list[tuple[str, str | None]]:
     """Split a CSV line of `key=value` pairs and bare keys."""
     rows = list(csv.reader([text]))
     if len(rows) != 1 or not rows[0]:
-        raise Invalid(f"invalid {what}: {text!r}")
+        raise Invalid(f"invalid {noun}: {text!r}")
     found: list[tuple[str, str | None]] = []
     for field in rows[0]:
         key, separator, value = field.partition("=")
@@ -177,9 +177,9 @@ def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
     if not found.target:
         raise Invalid(f"target is required in mount {text!r}")
     for kind in ("volume", "bind", "tmpfs", "image"):
-        odd = sorted(key for key in keys if key.startswith(f"{kind}-"))
-        if odd and found.type != kind:
-            raise Invalid(f"cannot mix {odd[0]} with mount type {found.type!r} in {text!r}")
+        misplaced = sorted(key for key in keys if key.startswith(f"{kind}-"))
+        if misplaced and found.type != kind:
+            raise Invalid(f"cannot mix {misplaced[0]} with mount type {found.type!r} in {text!r}")
     if found.type == "bind" and not found.source:
         raise Invalid(f"source is required in bind mount {text!r}")
     if found.type != "bind":
@@ -270,7 +270,7 @@ def _long_port(text: str) -> tuple[PortConfig, ...]:
     published: list[int] = []
     protocol: Any = "tcp"
     mode: Any = "ingress"
-    more: dict[str, str] = {}
+    extra: dict[str, str] = {}
     for key, value in csv_fields(text, "port"):
         if value is None:
             raise Invalid(f"invalid field {key!r} in port {text!r}: must be a key=value pair")
@@ -285,12 +285,12 @@ def _long_port(text: str) -> tuple[PortConfig, ...]:
         elif key == "published":
             published = _port_range(value, text)
         elif key in ("name", "host_ip", "app_protocol"):
-            more[key] = value
+            extra[key] = value
         else:
             raise Invalid(f"invalid field key {key!r} in port {text!r}")
     if not target:
         raise Invalid(f"missing mandatory field 'target' in port {text!r}")
-    shared: dict[str, Any] = {"protocol": protocol, "publish_mode": mode, **more}
+    shared: dict[str, Any] = {"protocol": protocol, "publish_mode": mode, **extra}
     return _paired(published, target, text, shared)
 
 

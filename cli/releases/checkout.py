@@ -50,9 +50,9 @@ class Checkout:
             for names in (DEFAULT_FILES, OVERRIDE_FILES)
         )
         if not main:
-            place = f"the directory {settings.path}" if settings.path else "its top directory"
+            location = f"the directory {settings.path}" if settings.path else "its top directory"
             raise Invalid(
-                f"the repository has no Compose file in {place}: choose a directory with --path, or a file with -c"
+                f"the repository has no Compose file in {location}: choose a directory with --path, or a file with -c"
             )
         return main + override
 

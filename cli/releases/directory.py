@@ -54,5 +54,5 @@ async def deploy_directory(
     request = replace(deployment.request_of(specs, prune=prune), release=release)
     await deployment.check(client, request, specs.external_volumes)
     await build(specs.builds)
-    answer = await client.deploy(request)
-    return replace(answer, warnings=(*map(str, specs.warnings), *answer.warnings))
+    response = await client.deploy(request)
+    return replace(response, warnings=(*map(str, specs.warnings), *response.warnings))

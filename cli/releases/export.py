@@ -111,14 +111,14 @@ def _is_inside(directory: Path, name: str) -> bool:
 
 
 def _command(stack: str, sources: StackSources) -> str:
-    words = ["pyswarm", "stack", "deploy"]
+    arguments = ["pyswarm", "stack", "deploy"]
     for flag, given in (
         ("-c", sources.compose_files),
         ("--env-file", sources.env_files),
         ("--profile", sources.profiles),
     ):
-        words += [word for each in given for word in (flag, each)]
+        arguments += [argument for each in given for argument in (flag, each)]
     if sources.compose_files and Path(sources.compose_files[0]).parent != Path(sources.directory):
-        words += ["--project-directory", sources.directory]
-    command = shlex.join([*words, stack])
+        arguments += ["--project-directory", sources.directory]
+    command = shlex.join([*arguments, stack])
     return f"(. ./{VARIABLES_FILE} && {command})" if sources.variables else command

@@ -59,13 +59,13 @@ def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
     inputs = GitInputs(variables=_variables(options["env_files"]), logins=logins)
 
     async def work(client: Client) -> None:
-        former = await _source(client, name)
+        previous = await _source(client, name)
         await client.connect_git(ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
         if settings.follow:
             click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
-        elif former is not None and former.settings.follow:
+        elif previous is not None and previous.settings.follow:
             warn(
-                f"warning: stack {name} no longer follows {former.settings.url}, because --follow was not given"
+                f"warning: stack {name} no longer follows {previous.settings.url}, because --follow was not given"
             )
         await _show_deploy(client, name, options)
 

@@ -43,12 +43,12 @@ async def run(job: GitJob) -> GitJobResult:
     author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
     try:
         async with Client(job.control) as client:
-            answer = await _deploy(client.speaking_for(author), job)
+            response = await _deploy(client.speaking_for(author), job)
     except (Unavailable, Conflict) as error:
         return GitJobResult(outcome="interrupted", error=with_relative_paths(error))
     except PyswarmError as error:
         return GitJobResult(outcome="broken", error="\n".join((with_relative_paths(error), *notes)))
-    return GitJobResult(outcome="deployed", warnings=(*notes, *map(with_relative_paths, answer.warnings)))
+    return GitJobResult(outcome="deployed", warnings=(*notes, *map(with_relative_paths, response.warnings)))
 
 
 async def _deploy(client: Client, job: GitJob) -> DeployResponse:

@@ -156,15 +156,15 @@ async def rollback(client: Client, name: str, number: int | None, dry_run: bool,
         _show_changes(name, running, wanted, ("running", f"revision {target}"))
     if dry_run:
         return
-    answer = await client.rollback_stack(name, target)
-    for text in answer.warnings:
+    response = await client.rollback_stack(name, target)
+    for text in response.warnings:
         warn(f"warning: {text}")
-    for line in filter(None, map(action_line, answer.actions)):
+    for line in filter(None, map(action_line, response.actions)):
         click.echo(line)
     if not options["detach"]:
-        await rollout.follow(client, _revision_of(answer), options)
+        await rollout.follow(client, _revision_of(response), options)
 
 
-def _revision_of(answer: DeployResponse) -> StackRevision:
-    assert answer.stack_revision is not None, "every rollback makes a revision"
-    return answer.stack_revision
+def _revision_of(response: DeployResponse) -> StackRevision:
+    assert response.stack_revision is not None, "every rollback makes a revision"
+    return response.stack_revision

@@ -53,12 +53,12 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
         return
     text = releases.explained(ended)
     if ended.rolled_back_by:
-        back = await releases.until(client, ended.stack, ended.rolled_back_by, lambda _: True)
-        warn(f"Revision {ended.number} failed: rolling {ended.stack} back to revision {back.restores}")
-        back = await _outcome(client, back, options)
-        worked = back.state == "succeeded"
-        text += f"\nThe stack was rolled back to revision {back.restores}"
-        text += "" if worked else f", but {releases.explained(back)}"
+        rollback = await releases.until(client, ended.stack, ended.rolled_back_by, lambda _: True)
+        warn(f"Revision {ended.number} failed: rolling {ended.stack} back to revision {rollback.restores}")
+        rollback = await _outcome(client, rollback, options)
+        succeeded = rollback.state == "succeeded"
+        text += f"\nThe stack was rolled back to revision {rollback.restores}"
+        text += "" if succeeded else f", but {releases.explained(rollback)}"
     raise NotConverged(text)
 
 

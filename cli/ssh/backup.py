@@ -21,13 +21,13 @@ def fetch(app: App, file: Path, passphrase: str, flags: Sequence[str]) -> None:
     manager = server.log_in(app.endpoint.login, options.prompt_for_password)
     descriptor, name = tempfile.mkstemp(prefix=f".{file.name}.", dir=file.parent)
     try:
-        with open(descriptor, "wb") as fresh:
+        with open(descriptor, "wb") as temporary:
 
             def write(line: str) -> None:
-                fresh.write(base64.b64decode(line.partition(_DATA)[2]))
+                temporary.write(base64.b64decode(line.partition(_DATA)[2]))
 
             manager.call("backup", *flags, stdin=f"{passphrase}\n".encode(), show=write)
-            fresh.flush()
+            temporary.flush()
             os.fsync(descriptor)
         Path(name).replace(file)
     finally:

@@ -68,7 +68,7 @@ def parse(lines: Iterable[str]) -> Facts:
         has_apt=bool(last.get("apt")),
         machine=last.get("machine", ""),
         python=(int(python[1]), int(python[2])) if python else None,
-        free={place: int(size) for size, place in split("free") if size.isdecimal()},
+        free={directory: int(size) for size, directory in split("free") if size.isdecimal()},
         listening=frozenset(int(each.rpartition(":")[2], 16) for each in last.get("listening", "").split()),
         firewall=last.get("firewall", ""),
         zones=tuple(last.get("zones", "").split()),
@@ -108,9 +108,9 @@ def problems(facts: Facts, version: str, ports: Sequence[int]) -> Iterator[str]:
         )
     if needs_install(facts, version):
         yield from _installation_problems(facts, version)
-    if facts.member is None and (taken := sorted(facts.listening.intersection(ports))):
+    if facts.member is None and (in_use := sorted(facts.listening.intersection(ports))):
         yield (
-            f"another program listens on port {', '.join(map(str, taken))}: stop it (`ss -ltnp` names it), or choose "
+            f"another program listens on port {', '.join(map(str, in_use))}: stop it (`ss -ltnp` names it), or choose "
             "other ports with --listen-addr, --api-port, --etcd-client-port and --etcd-peer-port"
         )
 
@@ -128,6 +128,6 @@ def _installation_problems(facts: Facts, version: str) -> Iterator[str]:
         )
     if facts.occupied:
         yield f"{HOME} exists and is not an installation of pyswarm: move it away"
-    for place, size in facts.free.items():
+    for directory, size in facts.free.items():
         if size < MIN_FREE_BYTES:
-            yield f"{place} has {human.binary_size(size)} free, and needs {human.binary_size(MIN_FREE_BYTES)}"
+            yield f"{directory} has {human.binary_size(size)} free, and needs {human.binary_size(MIN_FREE_BYTES)}"

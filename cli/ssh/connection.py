@@ -30,17 +30,17 @@ Stream = int | IO[bytes]
 
 def socket_directory() -> Path:
     """Return this user's private directory for sockets. Raises Invalid if another user could have access to it."""
-    place = Path(os.environ.get("XDG_RUNTIME_DIR") or "/tmp", f"pyswarm-ssh-{os.geteuid()}")
-    if len(bytes(place)) > _MAX_DIRECTORY_LENGTH or not os.access(place.parent, os.W_OK):
-        place = Path("/tmp", place.name)
-    place.mkdir(mode=0o700, exist_ok=True)
-    found = place.lstat()
+    directory = Path(os.environ.get("XDG_RUNTIME_DIR") or "/tmp", f"pyswarm-ssh-{os.geteuid()}")
+    if len(bytes(directory)) > _MAX_DIRECTORY_LENGTH or not os.access(directory.parent, os.W_OK):
+        directory = Path("/tmp", directory.name)
+    directory.mkdir(mode=0o700, exist_ok=True)
+    found = directory.lstat()
     if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
         raise Invalid(
-            f"{place} is not a private directory of this user, so SSH connections cannot be kept there: remove it, "
+            f"{directory} is not a private directory of this user, so SSH connections cannot be kept there: remove it, "
             "or set XDG_RUNTIME_DIR to another directory"
         )
-    return place
+    return directory
 
 
 def _command_line(address: Address, *options: str) -> list[str]:
@@ -102,9 +102,9 @@ def log_in_again(address: Address) -> None:
 
 def failure(address: Address, errors: str) -> Unavailable:
     """Return the error for a failure of `ssh`, given its standard error."""
-    said = "".join(f"\n  {line}" for line in errors.strip().splitlines()) or "\n  the connection was closed"
+    detail = "".join(f"\n  {line}" for line in errors.strip().splitlines()) or "\n  the connection was closed"
     return Unavailable(
-        f"the SSH connection to {address} failed:{said}\n"
+        f"the SSH connection to {address} failed:{detail}\n"
         f"Check that `{shlex.join(['ssh', *address.arguments])}` logs you in. For a new server, that also lets you "
         "verify its host key"
     )

@@ -217,8 +217,8 @@ def add_nodes(app: App, addresses: Sequence[Address], role: str, request: Reques
         member = job.facts.member or _probe(job.server, request, ()).member
         assert member is not None, "the job has succeeded"
         logins[member.node_id] = str(job.server.address)
-        did = "joined the cluster" if job.title else "is already in the cluster"
-        click.echo(f"{job.server.address.host} ({member.node_id}) {did} as a {member.role}.")
+        outcome = "joined the cluster" if job.title else "is already in the cluster"
+        click.echo(f"{job.server.address.host} ({member.node_id}) {outcome} as a {member.role}.")
 
     logins: dict[str, str] = {}
     try:
@@ -252,8 +252,8 @@ async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None
     from cli.machine import tunnels
 
     if new:
-        answers = await tunnels.probe_paths(client, await client.nodes())
-        for finding in tunnels.path_findings(answers, cluster.data_path_port):
+        results = await tunnels.probe_paths(client, await client.nodes())
+        for finding in tunnels.path_findings(results, cluster.data_path_port):
             warn(f"warning: {finding.text}: {finding.remedy}")
 
 
@@ -309,10 +309,10 @@ def _provision(
             for job in jobs
         ]
 
-    def perform(job: _Job, its_files: dict[str, bytes]) -> None:
+    def perform(job: _Job, server_files: dict[str, bytes]) -> None:
         address = job.server.address
-        archive = payload.archive(its_files, [*firewall.rules(job.facts, request.open_to, needed)])
-        if its_files:
+        archive = payload.archive(server_files, [*firewall.rules(job.facts, request.open_to, needed)])
+        if server_files:
             progress(address, f"Sending pyswarm {__version__} ({human.binary_size(len(archive))})")
 
         def show(line: str) -> None:

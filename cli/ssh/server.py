@@ -69,12 +69,12 @@ class Server:
                 process.terminate()
                 for pipe in pipes:
                     pipe.join()
-        said = b"".join(errors).decode(errors="replace").strip()
+        output = b"".join(errors).decode(errors="replace").strip()
         if process.returncode == connection.SSH_FAILED:
-            raise connection.failure(self.address, said)
+            raise connection.failure(self.address, output)
         if process.returncode:
             raise Fatal(
-                f"{self.address}: {said.removeprefix('Error: ') or f'exit code {process.returncode}'}"
+                f"{self.address}: {output.removeprefix('Error: ') or f'exit code {process.returncode}'}"
             )
 
     def run(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
@@ -93,17 +93,17 @@ def log_in(address: Address, ask_password: AskPassword) -> Server:
     found = connection.run(address, ["sh", "-c", _IDENTIFY_LOGIN])
     words = (found.stdout.splitlines() or [""])[-1].split()
     if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):
-        said = (found.stderr + found.stdout).strip()
-        raise PermissionDenied(f"{address} does not let this login run commands: {said}")
-    way, login, ip = words[0], words[1], "".join(words[4:5])
-    if way == "none":
+        output = (found.stderr + found.stdout).strip()
+        raise PermissionDenied(f"{address} does not let this login run commands: {output}")
+    method, login, ip = words[0], words[1], "".join(words[4:5])
+    if method == "none":
         raise PermissionDenied(f"{address}: {login} is not root, and sudo is not installed: log in as root")
-    if way != "password":
-        return Server(address, login, ip, ("sudo", "-n") if way == "sudo" else ())
+    if method != "password":
+        return Server(address, login, ip, ("sudo", "-n") if method == "sudo" else ())
     server = Server(address, login, ip, _SUDO_WITH_PASSWORD, f"{ask_password(address)}\n".encode())
     if (tried := server.run(["true"])).returncode:
-        said = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
+        output = (tried.stderr.strip().splitlines() or ["no reason given"])[-1]
         raise PermissionDenied(
-            f"{address}: sudo refused {login} ({said}): check the password, and that this user may use sudo"
+            f"{address}: sudo refused {login} ({output}): check the password, and that this user may use sudo"
         )
     return server

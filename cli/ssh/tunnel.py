@@ -111,11 +111,11 @@ class Tunnel:
                 ours.sendall(source)
                 process = connection.start(address, command, theirs.fileno(), theirs.fileno())
             self._processes.append(process)
-            answer = _read_greeting(ours)
+            greeting = _read_greeting(ours)
             if self._closed:
                 raise Unavailable("the connection was closed")
-            if answer != relay.READY:
-                raise _relay_error(address, answer, process)
+            if greeting != relay.READY:
+                raise _relay_error(address, greeting, process)
         except BaseException:
             ours.close()
             raise
@@ -126,11 +126,11 @@ class Tunnel:
         ready = [first]
         with first, contextlib.suppress(OSError):
             while True:
-                with listener.accept()[0] as near, contextlib.suppress(PyswarmError):
-                    with ready.pop() if ready else self.dial() as far:
-                        sending = threading.Thread(target=_copy, args=(near, far), daemon=True)
+                with listener.accept()[0] as local, contextlib.suppress(PyswarmError):
+                    with ready.pop() if ready else self.dial() as remote:
+                        sending = threading.Thread(target=_copy, args=(local, remote), daemon=True)
                         sending.start()
-                        _copy(far, near)
+                        _copy(remote, local)
                         sending.join()
 
 
@@ -148,13 +148,13 @@ def _read_greeting(opened: socket.socket) -> bytes:
     return b""
 
 
-def _relay_error(address: Address, answer: bytes, process: subprocess.Popen[bytes]) -> Unavailable:
+def _relay_error(address: Address, greeting: bytes, process: subprocess.Popen[bytes]) -> Unavailable:
     errors = process.communicate()[1].decode(errors="replace")
     if process.returncode == connection.SSH_FAILED:
         return connection.failure(address, errors)
-    if answer:
+    if greeting:
         return Unavailable(
-            f"no pyswarm manager is running on {address} ({answer.decode(errors='replace')}): select a manager, run "
+            f"no pyswarm manager is running on {address} ({greeting.decode(errors='replace')}): select a manager, run "
             f"`pyswarm -H {address} start`, or create a cluster with `pyswarm init {address}`"
         )
     return Unavailable(

@@ -75,55 +75,61 @@ class Builder:
 
     # ---------------------------------------------------------------------------------------- Control
 
-    async def solve(self, asked: pb.ControlSolveRequest, context: Any) -> pb.ControlSolveResponse:
-        build = self._build(asked.ref)
+    async def solve(self, solve_request: pb.ControlSolveRequest, context: Any) -> pb.ControlSolveResponse:
+        build = self._build(solve_request.ref)
         if not build.request.done():
-            build.request.set_result(asked)
+            build.request.set_result(solve_request)
         try:
-            if asked.frontend:
-                await self._run_build(build, asked.ref, asked.frontend, asked.frontend_attrs)
+            if solve_request.frontend:
+                await self._run_build(
+                    build, solve_request.ref, solve_request.frontend, solve_request.frontend_attrs
+                )
                 build.finish()
             await build.returned
         finally:
             build.finish()
         return pb.ControlSolveResponse(exporter_response=build.response)
 
-    async def status(self, asked: pb.StatusRequest, context: Any) -> AsyncGenerator[pb.StatusResponse]:
-        build = self._build(asked.ref)
-        while (told := await build.statuses.get()) is not None:
-            yield told
+    async def status(
+        self, solve_request: pb.StatusRequest, context: Any
+    ) -> AsyncGenerator[pb.StatusResponse]:
+        build = self._build(solve_request.ref)
+        while (update := await build.statuses.get()) is not None:
+            yield update
 
-    async def workers(self, asked: pb.Empty, context: Any) -> pb.ListWorkersResponse:
+    async def workers(self, solve_request: pb.Empty, context: Any) -> pb.ListWorkersResponse:
         return pb.ListWorkersResponse(record=[_worker()])
 
-    async def info(self, asked: pb.Empty, context: Any) -> pb.InfoResponse:
+    async def info(self, solve_request: pb.Empty, context: Any) -> pb.InfoResponse:
         return pb.InfoResponse(version=pb.BuildkitVersion(package="pyswarm", version=f"v{__version__}"))
 
-    async def usage(self, asked: pb.Empty, context: Any) -> pb.DiskUsageResponse:
+    async def usage(self, solve_request: pb.Empty, context: Any) -> pb.DiskUsageResponse:
         """Report no usage: the build cache consists of images, which `docker system df` reports."""
         return pb.DiskUsageResponse()
 
-    async def prune(self, asked: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:
+    async def prune(self, solve_request: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:
         done = await node_client.ask(self._backend.client, PruneImages(steps="old"))
         if done["deleted"]:
             yield pb.UsageRecord(id=f"{len(done['deleted'])} steps", size=done["reclaimed"])
 
     # ---------------------------------------------------------------------------------------- LLBBridge
 
-    async def ping(self, asked: pb.Empty, context: Any) -> pb.PongResponse:
+    async def ping(self, solve_request: pb.Empty, context: Any) -> pb.PongResponse:
         frontend = [pb.Capability(id=id, enabled=True) for id in ("solve.base", "return", "returnmap")]
         return pb.PongResponse(
             frontend=frontend, llb=[pb.Capability(id="source.local", enabled=True)], workers=[_worker()]
         )
 
-    async def bridge_solve(self, asked: pb.BridgeSolveRequest, context: Any) -> pb.BridgeSolveResponse:
+    async def bridge_solve(
+        self, solve_request: pb.BridgeSolveRequest, context: Any
+    ) -> pb.BridgeSolveResponse:
         ref = _build_id(context)
-        await self._run_build(self._build(ref), ref, asked.frontend, asked.frontend_opt)
+        await self._run_build(self._build(ref), ref, solve_request.frontend, solve_request.frontend_opt)
         return pb.BridgeSolveResponse(ref=ref)
 
-    async def bridge_return(self, asked: pb.ReturnRequest, context: Any) -> pb.Empty:
-        failed = asked.HasField("error") and asked.error.code
-        self._build(_build_id(context)).finish(Invalid(asked.error.message) if failed else None)
+    async def bridge_return(self, solve_request: pb.ReturnRequest, context: Any) -> pb.Empty:
+        failed = solve_request.HasField("error") and solve_request.error.code
+        self._build(_build_id(context)).finish(Invalid(solve_request.error.message) if failed else None)
         return pb.Empty()
 
     # ---------------------------------------------------------------------------------------- the build
@@ -135,9 +141,9 @@ class Builder:
         build.statuses.put_nowait(steps.begin("[internal] load the build's files"))
         try:
             async with asyncio.timeout(SESSION_TIMEOUT):
-                asked = await asyncio.shield(build.request)
-                session = await asyncio.shield(self.session(asked.session))
-            wanted = request.arguments(options, asked.exporter, asked.exporter_attrs)
+                solve_request = await asyncio.shield(build.request)
+                session = await asyncio.shield(self.session(solve_request.session))
+            wanted = request.arguments(options, solve_request.exporter, solve_request.exporter_attrs)
             id = await build_image(
                 self._backend,
                 session,
@@ -194,7 +200,7 @@ def handlers(builder: Builder) -> list[Any]:
     ]
 
 
-def _unary(handler: Handler, asked: Any) -> Any:
+def _unary(handler: Handler, solve_request: Any) -> Any:
     async def handle(message: Any, context: Any) -> Message:
         try:
             return await handler(message, context)
@@ -202,11 +208,11 @@ def _unary(handler: Handler, asked: Any) -> Any:
             await context.abort(grpc.StatusCode.UNKNOWN, str(error))
             raise
 
-    return grpc.unary_unary_rpc_method_handler(cast("Any", handle), asked.FromString, _bytes)
+    return grpc.unary_unary_rpc_method_handler(cast("Any", handle), solve_request.FromString, _bytes)
 
 
-def _stream(handler: Callable[[Any, Any], AsyncGenerator[Message]], asked: Any) -> Any:
-    return grpc.unary_stream_rpc_method_handler(cast("Any", handler), asked.FromString, _bytes)
+def _stream(handler: Callable[[Any, Any], AsyncGenerator[Message]], solve_request: Any) -> Any:
+    return grpc.unary_stream_rpc_method_handler(cast("Any", handler), solve_request.FromString, _bytes)
 
 
 def _bytes(message: Message) -> bytes:

@@ -26,13 +26,17 @@ _LOCAL = "local:"
 
 
 async def build_image(
-    backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: node_client.Say
+    backend: Backend,
+    session: Session,
+    options: Mapping[str, str],
+    build: BuildImage,
+    on_progress: node_client.Say,
 ) -> str:
     """Build an image from the client's files and return its id."""
     name = options.get("filename") or "Dockerfile"
     remote = options.get("context", "")
-    contexts = asked.additional_contexts
-    local = [key for key, place in contexts.items() if place.startswith(_LOCAL)]
+    contexts = build.additional_contexts
+    local = [key for key, location in contexts.items() if location.startswith(_LOCAL)]
     if remote and local:
         raise Invalid(
             f"build context {local[0]}: an additional local context requires the main context to be a local "
@@ -41,7 +45,9 @@ async def build_image(
     if remote.startswith(request.UPLOADED):
         async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
             return (
-                await node_client.ask(backend.client, replace(asked, dockerfile=name), data=data, say=say)
+                await node_client.ask(
+                    backend.client, replace(build, dockerfile=name), data=data, say=on_progress
+                )
             )["id"]
     async with AsyncExitStack() as stack:
         texts: Mapping[str, bytes] = {}
@@ -50,20 +56,20 @@ async def build_image(
             if name not in texts:
                 raise Invalid(f"failed to read dockerfile: open {name}: no such file or directory")
             text = texts[name].decode(errors="surrogateescape")
-            auths, private = await _private(session, text, asked.args)
+            auths, private = await _private(session, text, build.args)
             ssh = await stack.enter_async_context(_agents(session, agents(text), backend.config.run))
-            asked = replace(asked, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
+            build = replace(build, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
         if remote:
-            asked = replace(asked, context=remote, dockerfile="" if texts else name)
-            return (await node_client.ask(backend.client, asked, say=say))["id"]
-        places = {key: f"{PACKED}/{number}" for number, key in enumerate(local)}
-        further = {places[key]: contexts[key].removeprefix(_LOCAL) for key in local}
-        asked = replace(asked, additional_contexts={**contexts, **places})
+            build = replace(build, context=remote, dockerfile="" if texts else name)
+            return (await node_client.ask(backend.client, build, say=on_progress))["id"]
+        locations = {key: f"{PACKED}/{number}" for number, key in enumerate(local)}
+        extra_contexts = {locations[key]: contexts[key].removeprefix(_LOCAL) for key in local}
+        build = replace(build, additional_contexts={**contexts, **locations})
         async with (
-            aclosing(_contexts(session, texts.get(f"{name}.dockerignore"), further)) as files,
+            aclosing(_contexts(session, texts.get(f"{name}.dockerignore"), extra_contexts)) as files,
             aclosing(packed(files)) as data,
         ):
-            return (await node_client.ask(backend.client, asked, data=data, say=say))["id"]
+            return (await node_client.ask(backend.client, build, data=data, say=on_progress))["id"]
 
 
 async def _texts(session: Session, directory: str, *names: str) -> Mapping[str, bytes]:
@@ -78,13 +84,13 @@ async def _files(session: Session, directory: str, ignore: bytes | None = None) 
     return session.files(directory, exclude=request.excluded(ignore.decode(errors="replace")))
 
 
-async def _contexts(session: Session, ignore: bytes | None, further: Mapping[str, str]) -> Entries:
-    """Yield the build context's entries, then those of the additional contexts. `further` maps a folder in the context
-    to the client's directory."""
+async def _contexts(session: Session, ignore: bytes | None, extra_contexts: Mapping[str, str]) -> Entries:
+    """Yield the build context's entries, then those of the additional contexts. `extra_contexts` maps a folder in the
+    context to the client's directory."""
     async with aclosing(await _files(session, "context", ignore)) as files:
         async for entry in files:
             yield entry
-    for folder, directory in further.items():
+    for folder, directory in extra_contexts.items():
         top = tarfile.TarInfo(folder)
         top.type, top.mode = tarfile.DIRTYPE, 0o755
         yield top, b""

@@ -51,6 +51,6 @@ class Steps:
         return [done]
 
     def _now(self) -> Timestamp:
-        moment = Timestamp()
-        moment.FromNanoseconds(int(self._clock.now() * 1e9))
-        return moment
+        timestamp = Timestamp()
+        timestamp.FromNanoseconds(int(self._clock.now() * 1e9))
+        return timestamp

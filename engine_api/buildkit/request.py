@@ -27,7 +27,9 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
     if "," in options.get("platform", ""):
         raise Invalid("multi-platform builds are not supported: build each platform separately")
     contexts = dict(_with_prefix(options, "context:"))
-    if others := sorted(name for name, place in contexts.items() if place.startswith(("input:", "oci-"))):
+    if others := sorted(
+        name for name, location in contexts.items() if location.startswith(("input:", "oci-"))
+    ):
         raise Invalid(
             f"build context {others[0]}: only directories, images and URLs are supported as additional contexts"
         )

@@ -77,8 +77,8 @@ async def serve(call: Call) -> web.StreamResponse:
     try:
         await connection.join(*await asyncio.open_unix_connection(path))
     finally:
-        answer = connection.close()
-    return answer
+        response = connection.close()
+    return response
 
 
 async def serve_session(call: Call) -> web.StreamResponse:
@@ -98,8 +98,8 @@ async def serve_session(call: Call) -> web.StreamResponse:
             await connection.wait_closed()
     finally:
         builder.sessions.pop(id, None)
-        answer = connection.close()
-    return answer
+        response = connection.close()
+    return response
 
 
 ROUTES = (Route("POST", "/grpc", serve), Route("POST", "/session", serve_session))

@@ -41,17 +41,17 @@ class Session:
     async def login(self, registry: str) -> tuple[str, str]:
         """Return the user name and password for a registry's domain, or ("", "") if the client has none."""
         host = serving_host(registry)
-        answer = await self._unary_call(
+        response = await self._unary_call(
             "/moby.filesync.v1.Auth/Credentials", pb.CredentialsRequest(host=host), pb.CredentialsResponse
         )
-        return (answer.username, answer.secret) if answer is not None else ("", "")
+        return (response.username, response.secret) if response is not None else ("", "")
 
     async def secret(self, id: str) -> bytes | None:
         """Return a secret, or None if the client has none with that id."""
-        answer = await self._unary_call(
+        response = await self._unary_call(
             "/moby.buildkit.secrets.v1.Secrets/GetSecret", pb.GetSecretRequest(id=id), pb.GetSecretResponse
         )
-        return answer.data if answer is not None else None
+        return response.data if response is not None else None
 
     async def has_agent(self, id: str) -> bool:
         """Return whether the client offers an SSH agent with that id."""
@@ -85,11 +85,11 @@ class Session:
             call.cancel()
             writer.close()
 
-    async def upload(self, place: str) -> AsyncGenerator[bytes]:
+    async def upload(self, folder: str) -> AsyncGenerator[bytes]:
         """Stream the context that the client reads from its standard input, identified by a URL path."""
         call = self._channel.stream_stream(
             "/moby.upload.v1.Upload/Pull", pb.Bytes.SerializeToString, pb.Bytes.FromString
-        )(None, metadata=(("urlpath", place),))
+        )(None, metadata=(("urlpath", folder),))
         try:
             while isinstance(piece := await call.read(), pb.Bytes):
                 yield piece.data
@@ -192,14 +192,14 @@ class _Transfer:
         files: list[tuple[int, pb.Stat]] = []
         while (listed := await self._next(self._listed, receiving)) is not None:
             files.append(listed)
-        asked = coming = 0
-        for place, (number, found) in enumerate(files):
-            while asked < len(files) and (asked <= place or coming < _READ_AHEAD):
-                ahead, wanted = files[asked]
+        next_request = bytes_in_flight = 0
+        for position, (number, found) in enumerate(files):
+            while next_request < len(files) and (next_request <= position or bytes_in_flight < _READ_AHEAD):
+                ahead, wanted = files[next_request]
                 if _has_data(wanted):
                     await self._call.write(pb.Packet(type=pb.Packet.REQ, id=ahead))
-                    coming += wanted.size
-                asked += 1
+                    bytes_in_flight += wanted.size
+                next_request += 1
             info = _entry(found)
             if info is None:
                 continue
@@ -208,7 +208,7 @@ class _Transfer:
                 while data := await self._next(self._data[number], receiving):
                     yield info, data
                 del self._data[number]
-                coming -= found.size
+                bytes_in_flight -= found.size
 
 
 def _has_data(found: pb.Stat) -> bool:

@@ -40,8 +40,8 @@ class Hijacked:
         try:
             async with run_concurrently(
                 _copy_stream(self._reader, writer), _copy_stream(reader, self._writer)
-            ) as ways:
-                await until_first(*ways)
+            ) as directions:
+                await until_first(*directions)
         finally:
             self._closed.set()
             writer.close()

@@ -29,15 +29,15 @@ BUFFER = 1 << 20
 """Socket buffer size in bytes, large enough that neither side waits for the other."""
 
 
-async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bool:
+async def read(call: Call, response: web.StreamResponse, request: ReadFiles) -> bool:
     """Respond with a tar archive of a container's files, which the agent writes to a dedicated socket. Returns False,
     without responding, if the agent did not connect (older agents only support messages). A failure before the first
     byte is a normal error response."""
-    async with _agent_connection(call, asked) as (connection, answer):
+    async with _agent_connection(call, request) as (connection, reply):
         if connection is None:
             return False
         await _forward_download(call, response, connection)
-        await answer
+        await reply
     await response.prepare(call.request)
     await response.write_eof()
     return True
@@ -53,15 +53,15 @@ async def _forward_download(call: Call, response: web.StreamResponse, connection
         await response.write(data)
 
 
-async def write(call: Call, asked: WriteFiles) -> bool:
+async def write(call: Call, request: WriteFiles) -> bool:
     """Unpack the request body into a container, passing it to the agent over a dedicated socket. Returns False, without
     reading the body, if the agent did not connect (see `read`)."""
-    async with _agent_connection(call, asked) as (connection, answer):
+    async with _agent_connection(call, request) as (connection, reply):
         if connection is None:
             return False
         with raw_body.lend_socket(call.request) as chunked:
             async with run_concurrently(_feed(call, connection, chunked)):
-                await answer
+                await reply
     return True
 
 
@@ -84,16 +84,16 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
 
 @asynccontextmanager
 async def _agent_connection(
-    call: Call, asked: ReadFiles | WriteFiles
+    call: Call, request: ReadFiles | WriteFiles
 ) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
     """Ask the agent to connect to a new Unix socket for an archive transfer. Yields the agent's connection (None if it
     replied without connecting) and its pending reply."""
     async with _listening(call.backend.config.run) as (name, listening):
-        question = node_client.ask(call.client, replace(asked, socket=name))
-        async with run_concurrently(question, _accept(listening)) as (answer, coming):
-            await until_first(answer, coming)
-            with coming.result() if coming.done() else nullcontext() as connection:
-                yield connection, answer
+        command = node_client.ask(call.client, replace(request, socket=name))
+        async with run_concurrently(command, _accept(listening)) as (reply, accepting):
+            await until_first(reply, accepting)
+            with accepting.result() if accepting.done() else nullcontext() as connection:
+                yield connection, reply
 
 
 async def _accept(listening: socket.socket) -> socket.socket:

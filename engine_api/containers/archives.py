@@ -50,8 +50,8 @@ def _docker_not_found(call: Call) -> Generator[None]:
 async def _stat(call: Call, container: Container) -> dict[str, str]:
     """Return the header that describes the path. Raises NotFound."""
     with _docker_not_found(call):
-        asked = StatFile(**container.reference(), path=_path(call))
-        found = await node_client.ask(call.client, asked, node=container.node)
+        request = StatFile(**container.reference(), path=_path(call))
+        found = await node_client.ask(call.client, request, node=container.node)
     return {STAT: base64.b64encode(json.dumps(found).encode()).decode()}
 
 
@@ -64,8 +64,8 @@ async def get(call: Call) -> web.StreamResponse:
     container = accessible_container(await find(call.client, call.part("id")))
     headers = {**await _stat(call, container), "Content-Type": "application/x-tar"}
     publish_container_event(call, container, "archive-path")
-    asked = ReadFiles(**container.reference(), path=_path(call))
-    return await _read(call, web.StreamResponse(headers=headers), asked, container)
+    request = ReadFiles(**container.reference(), path=_path(call))
+    return await _read(call, web.StreamResponse(headers=headers), request, container)
 
 
 async def export(call: Call) -> web.StreamResponse:
@@ -73,16 +73,16 @@ async def export(call: Call) -> web.StreamResponse:
     container = accessible_container(await find(call.client, call.part("id")))
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
     publish_container_event(call, container, "export")
-    asked = ReadFiles(**container.reference(), path="/", bare=True)
-    return await _read(call, response, asked, container)
+    request = ReadFiles(**container.reference(), path="/", bare=True)
+    return await _read(call, response, request, container)
 
 
 async def _read(
-    call: Call, response: web.StreamResponse, asked: ReadFiles, container: Container
+    call: Call, response: web.StreamResponse, request: ReadFiles, container: Container
 ) -> web.StreamResponse:
-    if _is_here(call, container) and await archive_socket.read(call, response, asked):
+    if _is_here(call, container) and await archive_socket.read(call, response, request):
         return response
-    return await sent(call, response, asked, node=container.node)
+    return await sent(call, response, request, node=container.node)
 
 
 def _is_here(call: Call, container: Container) -> bool:
@@ -105,10 +105,10 @@ async def put(call: Call) -> web.Response:
         "noOverwriteDirNonDir"
     )  # agents on other nodes may be older
     owner = await _user(call, container) if call.flag("copyUIDGID") else ""
-    asked = WriteFiles(**container.reference(), path=_path(call), keep=True, owner=owner, any_kind=any_kind)
+    request = WriteFiles(**container.reference(), path=_path(call), keep=True, owner=owner, any_kind=any_kind)
     with _docker_not_found(call):
-        if not _is_here(call, container) or not await archive_socket.write(call, asked):
-            await node_client.ask(call.client, asked, node=container.node, data=body(call))
+        if not _is_here(call, container) or not await archive_socket.write(call, request):
+            await node_client.ask(call.client, request, node=container.node, data=body(call))
     publish_container_event(call, container, "extract-to-dir")
     return done()
 

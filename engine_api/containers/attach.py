@@ -42,9 +42,9 @@ class Attached:
         self._sessions.setdefault(container, []).append(session)
 
     def remove(self, container: str, session: Session) -> None:
-        mine = self._sessions[container]
-        mine.remove(session)
-        if not mine:
+        sessions = self._sessions[container]
+        sessions.remove(session)
+        if not sessions:
             del self._sessions[container]
 
     def sessions_of(self, container: str) -> list[Session]:
@@ -94,17 +94,19 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
     keys = Keys(call.text("detachKeys") or DETACH_KEYS) if spec.tty else None
     attached = call.request.app[KEY]
     attached.add(container.id, session)
-    counting, since = CountingClient(peer), call.backend.clock.now()
+    attached_client, since = CountingClient(peer), call.backend.clock.now()
     try:
         task = live(container) if container.running else await _wait_for_start(call.client, container)
         if task is not None:
             stdin = call.flag("stdin") and spec.open_stdin
-            wish = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
+            request = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
             with suppress(PyswarmError):  # it exited before we could attach: `start` and `wait` report how
                 try:
-                    await _run_session(session.talk(call.client, wish, counting, keys), counting, spec)
+                    await _run_session(
+                        session.talk(call.client, request, attached_client, keys), attached_client, spec
+                    )
                 except Unavailable:
-                    await _resume_from_logs(call.client, container, counting, since)
+                    await _resume_from_logs(call.client, container, attached_client, since)
                 if keys is not None and keys.complete:
                     publish_container_event(call, container, "detach")
     finally:
@@ -112,18 +114,18 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
 
 
 async def _run_session(
-    talking: Coroutine[None, None, int], counting: CountingClient, spec: ContainerSpec
+    session: Coroutine[None, None, int], attached_client: CountingClient, spec: ContainerSpec
 ) -> None:
     """Run an attach session until the process exits. If the container's stdin stays open, a client can also detach by
     closing its own stdin, as in `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
-        await talking
+        await session
         return
-    async with run_concurrently(talking, counting.input_ended.wait()) as (talk, silent):
-        await until_first(talk, silent)
-        await until_first(talk, timeout=DISCONNECT_GRACE)
-        if talk.done():
-            talk.result()
+    async with run_concurrently(session, attached_client.input_ended.wait()) as (session_task, input_ended):
+        await until_first(session_task, input_ended)
+        await until_first(session_task, timeout=DISCONNECT_GRACE)
+        if session_task.done():
+            session_task.result()
 
 
 class CountingClient:
@@ -148,17 +150,17 @@ class CountingClient:
 
 
 async def _resume_from_logs(
-    client: Client, container: Container, counting: CountingClient, since: float
+    client: Client, container: Container, attached_client: CountingClient, since: float
 ) -> None:
     """Continue the output from the container's logs after a leader change has cut the connection to the process."""
-    known = Counter(counting.sent)
+    known = Counter(attached_client.sent)
     now = await find(client, container.id)
     async with aclosing(followed(client, now, replace(_logs_of(now), follow=True, since=since))) as messages:
         async for message in messages:
             new = message.data[known[message.stream] :]
             known[message.stream] -= len(message.data) - len(new)
             if new:
-                await counting.write(message.stream, new)
+                await attached_client.write(message.stream, new)
 
 
 def _logs_of(container: Container) -> LogsRequest:
@@ -192,9 +194,9 @@ async def resize(call: Call) -> web.Response:
     if not call.request.app[KEY].sessions_of(
         container.id
     ):  # a waiting client's session remembers the size itself
-        asked = Resize(task=live(container).id, rows=size[0], cols=size[1])
+        request = Resize(task=live(container).id, rows=size[0], cols=size[1])
         with suppress(Invalid, NotFound):  # the agent is older, or the container has exited
-            await node_client.ask(call.client, asked, node=container.node)
+            await node_client.ask(call.client, request, node=container.node)
     for session in call.request.app[KEY].sessions_of(container.id):
         await session.resize(*size)
     publish_container_event(call, container, "resize", height=call.text("h"), width=call.text("w"))

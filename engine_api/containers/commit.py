@@ -26,7 +26,7 @@ _HEALTH_TIMES = {"Interval": "interval", "Timeout": "timeout", "StartPeriod": "s
 async def commit(call: Call) -> web.Response:
     """Commit a container. The image is created on the container's node."""
     container = accessible_container(await find(call.client, call.text("container")))
-    asked = as_object(await call.body(), "body")
+    requested = as_object(await call.body(), "body")
     image = await image_of(call.client, container)
     own, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
     config = {
@@ -35,37 +35,37 @@ async def commit(call: Call) -> web.Response:
     }
     changes = [line for text in call.texts("changes") for line in text.splitlines() if line.strip()]
     name = tagged(call.text("repo"), call.text("tag")) if call.text("repo") else ""
-    question = Commit(
+    request = Commit(
         **container.reference(),
         name=name,
         author=call.text("author"),
         comment=call.text("comment"),
         pause=call.flag("pause", True),
-        instructions=(*instructions(_merged(config, asked), own), *changes),
+        instructions=(*instructions(_merged(config, requested), own), *changes),
     )
-    made = await node_client.ask(call.client, question, node=container.node)
-    id = f"sha256:{made['id']}"
+    image_id = await node_client.ask(call.client, request, node=container.node)
+    id = f"sha256:{image_id['id']}"
     publish_image_event(call, "create", id)
     named = {"comment": call.text("comment"), "imageID": id, "imageRef": familiar(name)}
     publish_container_event(call, container, "commit", **named)
     return json_response({"Id": id}, 201)
 
 
-def _merged(config: Json, asked: Json) -> Json:
+def _merged(config: Json, requested: Json) -> Json:
     """Return the container's configuration, overridden by the fields that the client sent."""
-    found = {**config, **{name: value for name, value in asked.items() if value}}
-    found["Env"] = [*as_texts(config.get("Env"), "Env"), *as_texts(asked.get("Env"), "Env")]
+    found = {**config, **{name: value for name, value in requested.items() if value}}
+    found["Env"] = [*as_texts(config.get("Env"), "Env"), *as_texts(requested.get("Env"), "Env")]
     for name in ("Labels", *_SETS):
-        found[name] = {**as_object(config.get(name), name), **as_object(asked.get(name), name)}
+        found[name] = {**as_object(config.get(name), name), **as_object(requested.get(name), name)}
     return found
 
 
 def instructions(config: Json, image: Json) -> Sequence[str]:
     """Return the Dockerfile instructions that turn the configuration `image` into `config`."""
     lines: list[str] = []
-    for name, word in (("Entrypoint", "ENTRYPOINT"), ("Cmd", "CMD")):
+    for name, keyword in (("Entrypoint", "ENTRYPOINT"), ("Cmd", "CMD")):
         if (config.get(name) or []) != (image.get(name) or []) or (lines and name == "Cmd"):
-            lines.append(f"{word} {json.dumps(list(as_texts(config.get(name), name)))}")
+            lines.append(f"{keyword} {json.dumps(list(as_texts(config.get(name), name)))}")
     known = set(as_texts(image.get("Env"), "Env"))
     pairs = [each.partition("=") for each in as_texts(config.get("Env"), "Env") if each not in known]
     lines += [f"ENV {name}={_quoted(value)}" for name, equals, value in pairs if equals]
@@ -75,9 +75,9 @@ def instructions(config: Json, image: Json) -> Sequence[str]:
         for name, value in as_labels(config.get("Labels"), "Labels").items()
         if labels.get(name) != value
     ]
-    for name, word in (("User", "USER"), ("WorkingDir", "WORKDIR"), ("StopSignal", "STOPSIGNAL")):
+    for name, keyword in (("User", "USER"), ("WorkingDir", "WORKDIR"), ("StopSignal", "STOPSIGNAL")):
         if config.get(name) and config.get(name) != image.get(name):
-            lines.append(f"{word} {config[name]}")
+            lines.append(f"{keyword} {config[name]}")
     ports, volumes = (sorted({*(config.get(name) or ())} - {*(image.get(name) or ())}) for name in _SETS)
     lines += [f"EXPOSE {_quoted(port)}" for port in ports]
     lines += [f"VOLUME {json.dumps(volumes)}"] if volumes else []
@@ -87,12 +87,12 @@ def instructions(config: Json, image: Json) -> Sequence[str]:
 
 
 def _health(check: Json) -> Sequence[str]:
-    kind, *words = as_texts(check.get("Test"), "Healthcheck.Test") or ("",)
-    if not words:
+    kind, *arguments = as_texts(check.get("Test"), "Healthcheck.Test") or ("",)
+    if not arguments:
         return ["HEALTHCHECK NONE"] if kind == "NONE" else []
     flags = [f"--{flag}={as_int(check[key], key)}ns" for key, flag in _HEALTH_TIMES.items() if check.get(key)]
     flags += [f"--retries={as_int(check['Retries'], 'Retries')}"] if check.get("Retries") else []
-    command = ["/bin/sh", "-c", *words] if kind == "CMD-SHELL" else words
+    command = ["/bin/sh", "-c", *arguments] if kind == "CMD-SHELL" else arguments
     return [" ".join(("HEALTHCHECK", *flags, "CMD", json.dumps(command)))]
 
 

@@ -46,8 +46,8 @@ async def create(call: Call) -> web.Response:
     if not any(host_config.command_line(spec.task.container, own)):
         raise Invalid("no command specified")
     if share := spec.task.resources.limits.nano_cpus:
-        whole = (await call.client.get(Node, "self")).description.resources.nano_cpus
-        validation.processors(share, math.ceil(whole / 1e9) or share)
+        node_cpus = (await call.client.get(Node, "self")).description.resources.nano_cpus
+        validation.processors(share, math.ceil(node_cpus / 1e9) or share)
     spec = _with_own_volumes(await _with_log_driver(call.client, spec))
     try:
         spec = await _resolve_references(call.client, spec)
@@ -104,8 +104,8 @@ async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
         if driver is not None and known and driver.name != "none" and f"Log/{driver.name}" not in known:
             raise Invalid(f'error looking up logging plugin {driver.name}: plugin "{driver.name}" not found')
         return spec
-    usual = (await client.get(Cluster, "")).spec.default_log_driver or Driver(name="json-file")
-    driver = Driver(name=usual.name, options={**usual.options, **driver.options})
+    default = (await client.get(Cluster, "")).spec.default_log_driver or Driver(name="json-file")
+    driver = Driver(name=default.name, options={**default.options, **driver.options})
     return replace(spec, task=replace(spec.task, log_driver=driver))
 
 

@@ -63,19 +63,19 @@ class Execs:
         self._ids = RandomIds()
 
     def add(self, container: Container, start: ExecStart, keys: str, streams: Sequence[str]) -> Exec:
-        made = Exec(self._ids.new_id(), container, start, keys, streams)
-        self._execs[made.id] = made
+        instance = Exec(self._ids.new_id(), container, start, keys, streams)
+        self._execs[instance.id] = instance
         while len(self._execs) > MAX_EXECS:
             self._execs.popitem(last=False)
-        return made
+        return instance
 
-    async def detach(self, call: Call, asked: Exec) -> None:
+    async def detach(self, call: Call, instance: Exec) -> None:
         """Start a detached command, which keeps running without this process. Returns once it is running or has failed
         to start."""
-        begun = asyncio.Event()
-        work = self._detached.start(_run_detached(call, asked, begun), f"exec {asked.id}")
-        asked.running = True
-        async with run_concurrently(begun.wait()) as (waiting,):
+        started = asyncio.Event()
+        work = self._detached.start(_run_detached(call, instance, started), f"exec {instance.id}")
+        instance.running = True
+        async with run_concurrently(started.wait()) as (waiting,):
             await until_first(work, waiting)
         if work.done():
             work.result()
@@ -123,9 +123,9 @@ async def create(call: Call) -> web.Response:
     keys = as_text(body.get("DetachKeys"), "DetachKeys")
     Keys(keys or DETACH_KEYS)
     streams = [name for name, key in _ATTACHED.items() if as_bool(body.get(key), key)]
-    made = call.request.app[KEY].add(container, start, keys, streams)
-    publish_container_event(call, container, f"exec_create: {_event_command(argv)}", execID=made.id)
-    return json_response({"Id": made.id}, 201)
+    instance = call.request.app[KEY].add(container, start, keys, streams)
+    publish_container_event(call, container, f"exec_create: {_event_command(argv)}", execID=instance.id)
+    return json_response({"Id": instance.id}, 201)
 
 
 async def _user_problem(client: Client, task: Task, user: str) -> str:
@@ -148,90 +148,90 @@ def _size(value: object) -> tuple[int, int]:
 
 
 async def start(call: Call) -> web.StreamResponse:
-    asked = call.request.app[KEY].get(call.part("id"))
+    instance = call.request.app[KEY].get(call.part("id"))
     body = as_object(await call.body(), "body")
-    if asked.running or asked.exit_code is not None:
-        text = f"exec {asked.id} has already run"
+    if instance.running or instance.exit_code is not None:
+        text = f"exec {instance.id} has already run"
         if as_bool(body.get("Detach"), "Detach"):
             raise Conflict(text)
         second = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"))  # Watchtower starts twice
         await second.write("stdout", f"{text}\r\n".encode())
         return second.close()
-    live(await find(call.client, asked.container.id))
+    live(await find(call.client, instance.container.id))
     publish_container_event(
-        call, asked.container, f"exec_start: {_event_command(asked.start.argv)}", execID=asked.id
+        call, instance.container, f"exec_start: {_event_command(instance.start.argv)}", execID=instance.id
     )
     if all(size := _size(body.get("ConsoleSize"))):
-        await asked.session.resize(*size)
+        await instance.session.resize(*size)
     if as_bool(body.get("Detach"), "Detach"):
-        await call.request.app[KEY].detach(call, asked)
+        await call.request.app[KEY].detach(call, instance)
         return done()
     # This Tty decides whether the output is framed; whether the command has a terminal was set at create.
-    connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"), wanted=asked.streams)
-    asked.running = True
-    keys = Keys(asked.keys or DETACH_KEYS) if asked.start.tty else None
+    connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"), wanted=instance.streams)
+    instance.running = True
+    keys = Keys(instance.keys or DETACH_KEYS) if instance.start.tty else None
     try:
-        asked.exit_code = await asked.session.talk(call.client, asked.start, connection, keys)
+        instance.exit_code = await instance.session.talk(call.client, instance.start, connection, keys)
         if keys is not None and keys.complete:
-            publish_container_event(call, asked.container, "exec_detach", execID=asked.id)
+            publish_container_event(call, instance.container, "exec_detach", execID=instance.id)
     except PyswarmError as error:  # the status has already been sent
-        asked.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
+        instance.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
         await asyncio.sleep(AFTER_THE_HEAD)
-        await connection.write(next(iter(asked.streams), ""), f"{error}\r\n".encode())
+        await connection.write(next(iter(instance.streams), ""), f"{error}\r\n".encode())
     finally:
-        asked.running = False
-        asked.exit_code = 137 if asked.exit_code is None else asked.exit_code
+        instance.running = False
+        instance.exit_code = 137 if instance.exit_code is None else instance.exit_code
         publish_container_event(
-            call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code)
+            call, instance.container, "exec_die", execID=instance.id, exitCode=str(instance.exit_code)
         )
     return connection.close()
 
 
-async def _run_detached(call: Call, asked: Exec, begun: asyncio.Event) -> None:
-    """Run a detached command, setting `begun` when it starts and recording its exit code."""
+async def _run_detached(call: Call, instance: Exec, started: asyncio.Event) -> None:
+    """Run a detached command, setting `started` when it starts and recording its exit code."""
 
     async def inputs() -> AsyncIterator[ExecInputMessage]:
-        yield ExecInputMessage(start=asked.start, kind="start")
+        yield ExecInputMessage(start=instance.start, kind="start")
         yield ExecInputMessage(kind="detach", data=FOLLOWED)
         await asyncio.Event().wait()
 
     try:
         async with aclosing(call.client.exec(inputs())) as messages:
             async for message in messages:
-                begun.set()
+                started.set()
                 if message.kind == "exit":
-                    asked.exit_code = int(message.data or b"0")
+                    instance.exit_code = int(message.data or b"0")
                     return
     except Invalid as error:
-        asked.exit_code = not_started(str(error))
+        instance.exit_code = not_started(str(error))
         raise
     finally:
-        asked.running = False
-        if asked.exit_code is not None:
+        instance.running = False
+        if instance.exit_code is not None:
             publish_container_event(
-                call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code)
+                call, instance.container, "exec_die", execID=instance.id, exitCode=str(instance.exit_code)
             )
 
 
 async def resize(call: Call) -> web.Response:
-    asked = call.request.app[KEY].get(call.part("id"))
+    instance = call.request.app[KEY].get(call.part("id"))
     size = call.size()
-    live(await find(call.client, asked.container.id))
-    await asked.session.resize(*size)
+    live(await find(call.client, instance.container.id))
+    await instance.session.resize(*size)
     return done()
 
 
 async def inspect(call: Call) -> web.Response:
-    asked = call.request.app[KEY].get(call.part("id"))
-    return json_response(_exec_json(asked))
+    instance = call.request.app[KEY].get(call.part("id"))
+    return json_response(_exec_json(instance))
 
 
-def _exec_json(asked: Exec) -> dict[str, Any]:
-    start = asked.start
+def _exec_json(instance: Exec) -> dict[str, Any]:
+    start = instance.start
     return {
-        "ID": asked.id,
-        "Running": asked.running,
-        "ExitCode": asked.exit_code,
+        "ID": instance.id,
+        "Running": instance.running,
+        "ExitCode": instance.exit_code,
         "ProcessConfig": {
             "tty": start.tty,
             "entrypoint": start.argv[0],
@@ -240,11 +240,11 @@ def _exec_json(asked: Exec) -> dict[str, Any]:
             "user": start.user,
         },
         "OpenStdin": start.stdin,
-        "OpenStderr": "stderr" in asked.streams,
-        "OpenStdout": "stdout" in asked.streams,
+        "OpenStderr": "stderr" in instance.streams,
+        "OpenStdout": "stdout" in instance.streams,
         "CanRemove": False,
-        "ContainerID": asked.container.id,
-        "DetachKeys": asked.keys,
+        "ContainerID": instance.container.id,
+        "DetachKeys": instance.keys,
         "Pid": 0,
     }
 

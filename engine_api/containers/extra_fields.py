@@ -31,9 +31,11 @@ def leftover(body: Json, shown: Json) -> str:
     """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` could not reconstruct from the
     container's spec; "" if there are none."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
-    places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
-    spelled = {name.lower(): name for name in shown["HostConfig"]}
-    host = {spelled.get(name.lower(), name): value for name, value in (body.get("HostConfig") or {}).items()}
+    attached: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
+    spellings = {name.lower(): name for name in shown["HostConfig"]}
+    host = {
+        spellings.get(name.lower(), name): value for name, value in (body.get("HostConfig") or {}).items()
+    }
     if (host.get("NetworkMode") or "").partition(":")[0] in ("default", "container"):
         del host["NetworkMode"]  # shown as the network's name or the container's id instead
     kept = {
@@ -47,10 +49,12 @@ def leftover(body: Json, shown: Json) -> str:
             **_different(host, {**shown["HostConfig"], "Binds": None, "Mounts": None}),
         },
         "Endpoints": {
-            name: more
-            for name, asked in endpoints.items()
+            name: extra
+            for name, requested in endpoints.items()
             if (
-                more := _different({each: (asked or {}).get(each) for each in ENDPOINT}, places.get(name, {}))
+                extra := _different(
+                    {each: (requested or {}).get(each) for each in ENDPOINT}, attached.get(name, {})
+                )
             )
         },
     }
@@ -60,14 +64,14 @@ def leftover(body: Json, shown: Json) -> str:
 def _unknown_test(body: Json, shown: Json) -> Json:
     """Return the health check as the client sent it if its test is of an unknown kind. The spec disables such a check,
     but `inspect` must still show it."""
-    asked, stored = (cast("Json", each.get("Healthcheck") or {}).get("Test") for each in (body, shown))
-    return {"Healthcheck": body["Healthcheck"]} if asked and stored == ["NONE"] != asked else {}
+    requested, stored = (cast("Json", each.get("Healthcheck") or {}).get("Test") for each in (body, shown))
+    return {"Healthcheck": body["Healthcheck"]} if requested and stored == ["NONE"] != requested else {}
 
 
-def _different(asked: Json, shown: Json) -> dict[str, Any]:
+def _different(requested: Json, shown: Json) -> dict[str, Any]:
     return {
         name: value
-        for name, value in asked.items()
+        for name, value in requested.items()
         if value is not None
         and value != shown.get(name)
         and name != "LogConfig"  # without a name it configures the default driver
@@ -79,17 +83,19 @@ def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
     """Merge the fields stored by `leftover` into an `inspect` response."""
     if not kept:
         return dict(shown)
-    more = cast("Mapping[str, Json]", json.loads(kept))
-    ports = {**shown["Config"]["ExposedPorts"], **(more["Config"].get("ExposedPorts") or {})}
-    places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
-    networks = {name: {**place, **more.get("Endpoints", {}).get(name, {})} for name, place in places.items()}
-    host = {**shown["HostConfig"], **more["HostConfig"]}
+    extra = cast("Mapping[str, Json]", json.loads(kept))
+    ports = {**shown["Config"]["ExposedPorts"], **(extra["Config"].get("ExposedPorts") or {})}
+    attached: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
+    networks = {
+        name: {**endpoint, **extra.get("Endpoints", {}).get(name, {})} for name, endpoint in attached.items()
+    }
+    host = {**shown["HostConfig"], **extra["HostConfig"]}
     host["RestartPolicy"] = {**shown["HostConfig"]["RestartPolicy"], **host["RestartPolicy"]}
     return {
         **shown,
         "Mounts": _as_written(shown["Mounts"], host),
         "NetworkSettings": {**shown["NetworkSettings"], "Networks": networks},
-        "Config": {**shown["Config"], **more["Config"], "ExposedPorts": ports},
+        "Config": {**shown["Config"], **extra["Config"], "ExposedPorts": ports},
         "HostConfig": host,
     }
 
@@ -119,9 +125,9 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
     }
     if not any(given.values()):
         return kept
-    more: dict[str, Any] = json.loads(kept) if kept else {"Config": {}, "HostConfig": {}}
-    more["Endpoints"] = {**more.get("Endpoints", {}), **given}
-    return json.dumps(more, separators=(",", ":"))
+    extra: dict[str, Any] = json.loads(kept) if kept else {"Config": {}, "HostConfig": {}}
+    extra["Endpoints"] = {**extra.get("Endpoints", {}), **given}
+    return json.dumps(extra, separators=(",", ":"))
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
@@ -130,9 +136,9 @@ def updated(kept: str, changes: Json, shown: Json) -> str:
     `changes` has the values that the client sent, and `shown` those that `docker inspect` would derive from the updated
     spec. A sent value is stored only if it differs from the derived one."""
     rest = without(kept, changes.keys())
-    more: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
-    more["HostConfig"] |= _different(changes, shown)
-    return json.dumps(more, separators=(",", ":")) if any(more.values()) else ""
+    extra: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
+    extra["HostConfig"] |= _different(changes, shown)
+    return json.dumps(extra, separators=(",", ":")) if any(extra.values()) else ""
 
 
 def has_field(kept: str, name: str) -> bool:
@@ -145,6 +151,6 @@ def without(kept: str, names: Collection[str]) -> str:
     reflects."""
     if not kept:
         return ""
-    more = json.loads(kept)
-    more["HostConfig"] = {name: value for name, value in more["HostConfig"].items() if name not in names}
-    return json.dumps(more, separators=(",", ":")) if any(more.values()) else ""
+    extra = json.loads(kept)
+    extra["HostConfig"] = {name: value for name, value in extra["HostConfig"].items() if name not in names}
+    return json.dumps(extra, separators=(",", ":")) if any(extra.values()) else ""

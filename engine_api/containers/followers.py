@@ -25,16 +25,16 @@ container's id."""
 def following(call: Call, id: str) -> Generator[None]:
     if call.request.transport is not None:
         call.request.transport.set_write_buffer_limits(BUFFER_SIZE)
-    over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-    _FOLLOWERS[over] = id
+    finished: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+    _FOLLOWERS[finished] = id
     try:
         yield
     finally:
-        del _FOLLOWERS[over]
-        over.set_result(None)
+        del _FOLLOWERS[finished]
+        finished.set_result(None)
 
 
 async def served(id: str) -> None:
     """Wait until an exited container's whole log has been sent to the clients that follow it."""
-    if ends := [over for over, its in _FOLLOWERS.items() if its == id]:
+    if ends := [finished for finished, container_id in _FOLLOWERS.items() if container_id == id]:
         await asyncio.wait(ends, timeout=REMOVAL_WAIT)

@@ -198,10 +198,10 @@ def _command_arguments(config: Json, name: str) -> tuple[str, ...] | None:
     value = config.get(name)
     if value is None:
         return None
-    words = as_texts([value] if isinstance(value, str) else value, name)
+    arguments = as_texts([value] if isinstance(value, str) else value, name)
     if name == "Entrypoint":
-        return () if words in ((), ("",)) else words
-    return words or None
+        return () if arguments in ((), ("",)) else arguments
+    return arguments or None
 
 
 def _host(text: str) -> str:
@@ -227,11 +227,11 @@ def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
 
 def _path_security_options(host: Json) -> Iterator[str]:
     """Yield security options for masked and read-only paths that differ from the defaults."""
-    for name, option, usual in _PATHS:
+    for name, option, default in _PATHS:
         paths = as_texts(host.get(name), f"HostConfig.{name}")
-        if wrong := [each for each in paths if ":" in each or not each.startswith("/")]:
-            raise Invalid(f"HostConfig.{name}: {wrong[0]!r}: use an absolute path without a colon")
-        if host.get(name) is not None and set(paths) != set(usual):
+        if invalid := [each for each in paths if ":" in each or not each.startswith("/")]:
+            raise Invalid(f"HostConfig.{name}: {invalid[0]!r}: use an absolute path without a colon")
+        if host.get(name) is not None and set(paths) != set(default):
             yield f"{option}={':'.join(paths)}"
 
 
@@ -327,22 +327,22 @@ def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
     found = [bind(text) for text in as_texts(host.get("Binds"), "HostConfig.Binds")]
     found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
-    taken: dict[str, Mount] = {}
+    by_target: dict[str, Mount] = {}
     for each in found:
         # An identical duplicate is allowed: earlier releases showed a mount under both Binds and Mounts.
-        if taken.setdefault(posixpath.normpath(each.target), each).source != each.source:
+        if by_target.setdefault(posixpath.normpath(each.target), each).source != each.source:
             raise Invalid(f"Duplicate mount point: {each.target}")
-    free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in taken)
+    free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in by_target)
     found += [Mount(type="volume", target=path) for path in free]
     _check_drivers(found, as_text(host.get("VolumeDriver"), "HostConfig.VolumeDriver"))
     return tuple(found)
 
 
-def _check_drivers(mounts: Sequence[Mount], usual: str) -> None:
+def _check_drivers(mounts: Sequence[Mount], default: str) -> None:
     """Raise Invalid for a volume whose driver no node has. Falling back to the local driver would put its data in the
     wrong place."""
     for mount in mounts:
-        name = (mount.volume_driver.name if mount.volume_driver is not None else "") or usual
+        name = (mount.volume_driver.name if mount.volume_driver is not None else "") or default
         if mount.type == "volume" and name not in ("", "local"):
             raise Invalid(f'error looking up volume plugin {name}: plugin "{name}" not found: use local')
 
@@ -476,9 +476,9 @@ def host_config(
             if option in own
             else ()
             if _UNCONFINED_PATHS in container.security_opt
-            else usual
+            else default
         )
-        for name, option, usual in _PATHS
+        for name, option, default in _PATHS
     }
     security = [
         each for each in container.security_opt if not each.startswith(tuple(f"{row[1]}=" for row in _PATHS))
@@ -597,5 +597,5 @@ def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]
 def _environment(image: Sequence[str], own: Sequence[str]) -> list[str]:
     """Return the container's variables, then the image's that they do not override. A bare name unsets a variable and
     is shown as given."""
-    mine = {each.partition("=")[0]: each for each in own}
-    return [*mine.values(), *(each for each in image if each.partition("=")[0] not in mine)]
+    own_by_name = {each.partition("=")[0]: each for each in own}
+    return [*own_by_name.values(), *(each for each in image if each.partition("=")[0] not in own_by_name)]

@@ -178,16 +178,16 @@ def _grace(call: Call) -> float | None:
     return float(call.number("t")) if call.text("t") else None
 
 
-async def _stop(client: Client, container: Container, grace: float | None, how: str) -> None:
-    """Stop a container with the signal `how` ("" for its own), and wait until it has exited."""
+async def _stop(client: Client, container: Container, grace: float | None, signal_name: str) -> None:
+    """Stop a container with the signal `signal_name` ("" for its own), and wait until it has exited."""
     async with run_concurrently(wait_for_exit(client, container)) as (ended,):
         if container.service is not None:
-            if container.task is not None and (how or grace is not None):
-                asked = StopLike(task=container.task.id, signal=how, timeout=grace)
-                await node_client.ask(client, asked, node=container.node)
+            if container.task is not None and (signal_name or grace is not None):
+                request = StopLike(task=container.task.id, signal=signal_name, timeout=grace)
+                await node_client.ask(client, request, node=container.node)
             await client.amend(container.service, _stopped)
         else:
-            await signal(client, container, how or container.spec.container.stop_signal or "SIGTERM")
+            await signal(client, container, signal_name or container.spec.container.stop_signal or "SIGTERM")
             own = container.spec.container.stop_grace_period
             seconds = grace if grace is not None else 10.0 if own is None else own
             await until_first(ended, timeout=seconds if seconds >= 0 else None)
@@ -292,8 +292,8 @@ async def unlink(call: Call) -> web.Response:
     """Handle `docker rm --link PARENT/ALIAS`, which removes a link and never a container."""
     if not call.flag("link"):
         raise NotFound(f"No such container: {call.part('id')}")
-    whole = f"{call.request.match_info.get('parent', '')}/{call.part('id')}"
-    parent, _, alias = whole.strip("/").rpartition("/")
+    link_name = f"{call.request.match_info.get('parent', '')}/{call.part('id')}"
+    parent, _, alias = link_name.strip("/").rpartition("/")
     if not parent:
         raise Conflict("Conflict, cannot remove the default link name of the container")
     container = await find(call.client, parent)
@@ -355,7 +355,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
 
 async def prune(call: Call) -> web.Response:
     """Remove this node's stopped standalone containers."""
-    meant = chosen(call.filters(), call.backend.clock.now())
+    selection = chosen(call.filters(), call.backend.clock.now())
     gone: list[str] = []
     found = containers(await call.client.services(), await call.client.tasks())
     sizes: dict[str, int] = {}
@@ -365,7 +365,7 @@ async def prune(call: Call) -> web.Response:
     for each in found:
         if each.service is None or each.state not in ("created", "exited"):
             continue
-        if each.node in ("", call.backend.config.node_id) and meant.takes(
+        if each.node in ("", call.backend.config.node_id) and selection.takes(
             each.spec.container.labels, each.created
         ):
             await discard(call.client, each, each.service, volumes=False)

@@ -97,11 +97,11 @@ class _Selection:
                 return False
         return self._all or state in LIVE
 
-    def apply_range(self, taken: Sorted) -> Iterator[bytes]:
+    def apply_range(self, selected: Sorted) -> Iterator[bytes]:
         """Apply the `before` and `since` filters and the limit to the selected containers. Raises NotFound if a filter
         names an unknown container."""
         first, last = self._between.bounds()
-        return islice((entry for place, entry in taken if first < place < last), self._limit)
+        return islice((entry for key, entry in selected if first < key < last), self._limit)
 
 
 async def _written(client: Client, container: Container, known: dict[str, Mapping[str, int]]) -> int:

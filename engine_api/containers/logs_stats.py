@@ -80,8 +80,8 @@ def no_image(name: str) -> PyswarmError:
 async def image_of(client: Client, container: Container) -> Json:
     """Inspect a container's image on the container's node or, failing that, on this manager's node. Returns {} if
     neither has it."""
-    here = container.task.node_id if container.task is not None else ""
-    for node in dict.fromkeys((here, "")):
+    node_id = container.task.node_id if container.task is not None else ""
+    for node in dict.fromkeys((node_id, "")):
         if found := await _inspect_cached(client, view.image_name(container), node):
             return found
     return {}
@@ -93,8 +93,8 @@ async def image_of(client: Client, container: Container) -> Json:
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
     """Inspect the containers' images on this node, and return them by `image_name`."""
     names = list(dict.fromkeys(map(view.image_name, found)))
-    answers = await asyncio.gather(*(_inspect_cached(client, name) for name in names))
-    return {name: image for name, image in zip(names, answers, strict=True) if image}
+    responses = await asyncio.gather(*(_inspect_cached(client, name) for name in names))
+    return {name: image for name, image in zip(names, responses, strict=True) if image}
 
 
 _IMAGES: WeakKeyDictionary[Client, dict[str, Json]] = WeakKeyDictionary()
@@ -133,11 +133,11 @@ async def show_logs(call: Call) -> web.StreamResponse:
 
 
 async def _logs(call: Call, container: Container) -> web.StreamResponse:
-    task, alone = container.task, container.service is not None
+    task, standalone = container.task, container.service is not None
     request = logs.request(
         call,
-        services=(container.id,) if alone else (),
-        tasks=(task.id,) if task is not None and not alone else (),
+        services=(container.id,) if standalone else (),
+        tasks=(task.id,) if task is not None and not standalone else (),
     )
     details = logs.details_of(container.spec)
     if not request.follow or container.state not in LIVE:
@@ -236,10 +236,10 @@ async def top(call: Call) -> web.Response:
     """List the processes as `ps -ef` does in the container or, with other arguments, as ps does on its node."""
     container = await find(call.client, call.part("id"))
     task = live(container)
-    words = call.text("ps_args")
+    ps_args = call.text("ps_args")
     publish_container_event(call, container, "top")
     found = await node_client.ask(
-        call.client, Top(task=task.id, args="" if words == "-ef" else words), node=task.node_id
+        call.client, Top(task=task.id, args="" if ps_args == "-ef" else ps_args), node=task.node_id
     )
     if isinstance(found, dict):
         return json_response({"Titles": found["titles"], "Processes": found["rows"]})

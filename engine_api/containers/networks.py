@@ -33,9 +33,11 @@ async def connect(call: Call) -> web.Response:
         )
     network = await call.client.get(Network, call.part("id"))
     body = as_object(await call.body(), "body")
-    wish = replace(host_config.endpoint(network.spec.name, body.get("EndpointConfig")), target=network.id)
+    attachment = replace(
+        host_config.endpoint(network.spec.name, body.get("EndpointConfig")), target=network.id
+    )
     subnets = [ip_network(pool.subnet) for pool in network.pools]
-    for text in wish.addresses:
+    for text in attachment.addresses:
         if not is_ip(text):
             raise Invalid(f"invalid endpoint settings: invalid IPv{6 if ':' in text else 4} address: {text}")
         if not any(ip_address(text) in subnet for subnet in subnets):
@@ -60,7 +62,7 @@ async def connect(call: Call) -> web.Response:
     endpoint = {network.spec.name: body.get("EndpointConfig") or {}}
     links = await linked(call.client, host_config.links_of(endpoint))
     response = await _attach(
-        call, container, network, lambda old: (*_without(old, network), wish), endpoint, links
+        call, container, network, lambda old: (*_without(old, network), attachment), endpoint, links
     )
     if container.running:
         publish_network_event(call, network, "connect", container)
@@ -109,12 +111,12 @@ async def _attach(
             network_mode="" if networks and mode == "none" else mode,
             links=tuple(dict.fromkeys((*own.links, *links))),
         )
-        more = extra_fields.with_endpoint(spec.asked, endpoint or {})
+        extra = extra_fields.with_endpoint(spec.asked, endpoint or {})
         if not networks and mode != own.network_mode:
             # Unlike a container that was created with `--network none`, a disconnected one can be connected again.
-            usual = network_mode(container, (network.spec.name,))
-            more = extra_fields.updated(more, {"NetworkMode": usual}, {})
-        return replace(spec, asked=more, task=replace(spec.task, networks=networks, container=inner))
+            default_mode = network_mode(container, (network.spec.name,))
+            extra = extra_fields.updated(extra, {"NetworkMode": default_mode}, {})
+        return replace(spec, asked=extra, task=replace(spec.task, networks=networks, container=inner))
 
     now = await call.client.amend(service, changed)
     if container.running:

@@ -68,12 +68,12 @@ def restart(host: Json) -> None:
     policy = as_object(host.get("RestartPolicy"), "HostConfig.RestartPolicy")
     name, count = policy.get("Name") or "no", _number(policy, "MaximumRetryCount")
     known = ("no", "always", "on-failure", "unless-stopped")
-    wrong = {
+    errors = {
         f"unknown policy '{name}'; use one of {', '.join(known)}": name not in known,
         "maximum retry count can only be used with 'on-failure'": count and name != "on-failure",
         "maximum retry count cannot be negative": count < 0,
     }
-    _refuse({f"invalid restart policy: {reason}": holds for reason, holds in wrong.items()})
+    _refuse({f"invalid restart policy: {reason}": applies for reason, applies in errors.items()})
     _refuse(
         {"can't create 'AutoRemove' container with restart policy": host.get("AutoRemove") and name != "no"}
     )
@@ -108,11 +108,11 @@ def limits(host: Json) -> None:
             "Range of blkio weight is from 10 to 1000": weight and not 10 <= weight <= 1000,
         }
     )
-    for what in ("Cpus", "Mems"):
-        text = as_text(host.get(f"Cpuset{what}"), f"HostConfig.Cpuset{what}")
+    for suffix in ("Cpus", "Mems"):
+        text = as_text(host.get(f"Cpuset{suffix}"), f"HostConfig.Cpuset{suffix}")
         _refuse(
             {
-                f"Invalid value {text} for cpuset {what.lower()}: write 0-3 or 0,1": not _CPU_SET.fullmatch(
+                f"Invalid value {text} for cpuset {suffix.lower()}: write 0-3 or 0,1": not _CPU_SET.fullmatch(
                     text
                 )
             }
@@ -147,10 +147,10 @@ def _process_errors(config: Json, host: Json) -> Iterator[str]:
 
 
 def _mode_errors(host: Json) -> Iterator[str]:
-    for field, (what, known) in _MODES.items():
+    for field, (label, known) in _MODES.items():
         mode = as_text(host.get(field), f"HostConfig.{field}")
         if mode and not re.fullmatch(known, mode):
-            yield f"invalid {what}: {mode}: one of {known.replace('|', ', ').replace('.+', 'NAME')}"
+            yield f"invalid {label}: {mode}: one of {known.replace('|', ', ').replace('.+', 'NAME')}"
 
 
 def _network_errors(config: Json, host: Json) -> Iterator[str]:
@@ -162,7 +162,7 @@ def _network_errors(config: Json, host: Json) -> Iterator[str]:
             "port publishing and the container type network mode": host.get("PortBindings")
             or host.get("PublishAllPorts"),
         }
-        yield from (f"conflicting options: {what}" for what, conflicts in own.items() if conflicts)
+        yield from (f"conflicting options: {conflict}" for conflict, conflicts in own.items() if conflicts)
     if mode == "host" and host.get("Links"):
         yield "conflicting options: host type networking can't be used with links"
     for text in _texts(host, "ExtraHosts"):
@@ -209,8 +209,8 @@ def _mount_errors(mount: Json, kind: str) -> Iterator[str]:
         yield f"invalid mount path: '{source}' mount path must be absolute"
     if kind == "tmpfs" and source:
         yield "field Source must not be specified"
-    for its, name in _OPTIONS.items():
-        if mount.get(name) is not None and kind != its:
+    for option_kind, name in _OPTIONS.items():
+        if mount.get(name) is not None and kind != option_kind:
             yield f"field {name} must not be specified"
 
 
@@ -232,7 +232,7 @@ def _number(body: Json, name: str) -> int:
 
 
 def _refuse(reasons: Mapping[str, object]) -> None:
-    _refuse_first(reason for reason, holds in reasons.items() if holds)
+    _refuse_first(reason for reason, applies in reasons.items() if applies)
 
 
 def _refuse_first(reasons: Iterable[str]) -> None:

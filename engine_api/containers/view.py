@@ -104,8 +104,8 @@ class Container:
         """Return the id of the container's node."""
         if self.task is not None:
             return self.task.node_id
-        places = [each.partition("==") for each in self.spec.placement.constraints]
-        return next((id for key, _, id in places if key == "node.id"), "")
+        constraints = [each.partition("==") for each in self.spec.placement.constraints]
+        return next((id for key, _, id in constraints if key == "node.id"), "")
 
     @property
     def is_legacy(self) -> bool:
@@ -135,16 +135,16 @@ class Container:
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:
     """Return all containers, newest first."""
-    alone = {service.id: service for service in services if service.spec.standalone}
-    runs: dict[str, list[Task]] = {id: [] for id in alone}
+    standalone = {service.id: service for service in services if service.spec.standalone}
+    runs: dict[str, list[Task]] = {id: [] for id in standalone}
     found: list[Container] = []
     for task in tasks:
-        if task.service_id in alone:
+        if task.service_id in standalone:
             runs[task.service_id].append(task)
         # A task with a layer belongs to a removed standalone container
         elif task.status.container_id and not is_standalone(task):
             found.append(Container(task=task))
-    found += [Container(task=last_made(runs[id]), service=service) for id, service in alone.items()]
+    found += [Container(task=last_made(runs[id]), service=service) for id, service in standalone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))
 
 
@@ -164,7 +164,7 @@ def filter_attributes(
     """Return the attributes that filters match against. `networks` and `images` are as for `summary`."""
     image = images.get(image_name(container), {})
     at = ports(container, image.get("Config") or {})
-    places = endpoints(container, networks)
+    attached = endpoints(container, networks)
     return Traits(
         id=container.id,
         name=container.name,
@@ -174,7 +174,7 @@ def filter_attributes(
         exit_code=container.status.exit_code or 0,
         health=container_state.health(container.status),
         labels={**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
-        networks={place["NetworkID"] or name: name for name, place in places.items()},
+        networks={endpoint["NetworkID"] or name: name for name, endpoint in attached.items()},
         mounts=[text for each in container.spec.container.mounts for text in (each.source, each.target)],
         published=[(each["PublicPort"], each["Type"]) for each in at if "PublicPort" in each],
         exposed=[(each["PrivatePort"], each["Type"]) for each in at],
@@ -250,8 +250,8 @@ def ports(container: Container, image: Json) -> list[dict[str, Any]]:
         {*(image.get("ExposedPorts") or ()), *asked.exposed(container.asked)} if container.running else ()
     )
     parts = (text.partition("/") for text in exposed)
-    more = {(int(number), protocol or "tcp") for number, _, protocol in parts if number.isdecimal()}
-    return found + [{"PrivatePort": number, "Type": protocol} for number, protocol in sorted(more - known)]
+    extra = {(int(number), protocol or "tcp") for number, _, protocol in parts if number.isdecimal()}
+    return found + [{"PrivatePort": number, "Type": protocol} for number, protocol in sorted(extra - known)]
 
 
 def network_mode(container: Container, attached: Collection[str]) -> str:
@@ -266,15 +266,15 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
     if mode in OWN_NETWORKS:
         return {mode: _endpoint("", None, None, ())}
     given = container.task.networks if container.task is not None and container.running else ()
-    places = {each.network_id: each for each in given}
-    wishes = {each.target: each for each in container.spec.networks}
+    attached = {each.network_id: each for each in given}
+    requested = {each.target: each for each in container.spec.networks}
     found: dict[str, dict[str, Any]] = {}
-    for id in dict.fromkeys((*wishes, *places)):
+    for id in dict.fromkeys((*requested, *attached)):
         network = networks.get(id)
-        gateways = [pool.gateway for pool in network.pools] if network is not None and id in places else []
+        gateways = [pool.gateway for pool in network.pools] if network is not None and id in attached else []
         name = network.spec.name if network is not None else id
-        found[name] = _endpoint(id, wishes.get(id), places.get(id), gateways)
-        if id in places and name != host_config.DEFAULT_NETWORK:
+        found[name] = _endpoint(id, requested.get(id), attached.get(id), gateways)
+        if id in attached and name != host_config.DEFAULT_NETWORK:
             found[name]["DNSNames"] = _names(container, (container.name, *(found[name]["Aliases"] or ())))
     return found
 
@@ -285,37 +285,42 @@ def _names(container: Container, first: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(filter(None, names)))
 
 
-def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[str, Json]:
+def with_own_aliases(container: Container, attached: Mapping[str, Json]) -> dict[str, Json]:
     """Return the container's network endpoints as API versions before 1.45 show them, with the default DNS names among
     the aliases."""
     return {
-        name: place
+        name: endpoint
         if name in (host_config.DEFAULT_NETWORK, *OWN_NETWORKS)
-        else {**place, "Aliases": _names(container, place["Aliases"] or ())}
-        for name, place in places.items()
+        else {**endpoint, "Aliases": _names(container, endpoint["Aliases"] or ())}
+        for name, endpoint in attached.items()
     }
 
 
 def _endpoint(
-    network: str, wish: NetworkAttachmentSpec | None, place: NetworkAttachment | None, gateways: Sequence[str]
+    network: str,
+    requested: NetworkAttachmentSpec | None,
+    attachment: NetworkAttachment | None,
+    gateways: Sequence[str],
 ) -> dict[str, Any]:
     """Build an EndpointSettings object from the requested and the actual attachment."""
-    wish = wish or NetworkAttachmentSpec(target=network)
-    addresses = [each.partition("/") for each in (place.addresses if place is not None else ())]
+    requested = requested or NetworkAttachmentSpec(target=network)
+    addresses = [each.partition("/") for each in (attachment.addresses if attachment is not None else ())]
     four = next((each for each in addresses if ":" not in each[0]), ("", "", ""))
     six = next((each for each in addresses if ":" in each[0]), ("", "", ""))
-    fixed: dict[str, Any] = {"IPv6Address" if ":" in each else "IPv4Address": each for each in wish.addresses}
-    if wish.link_local:
-        fixed["LinkLocalIPs"] = list(wish.link_local)
+    fixed: dict[str, Any] = {
+        "IPv6Address" if ":" in each else "IPv4Address": each for each in requested.addresses
+    }
+    if requested.link_local:
+        fixed["LinkLocalIPs"] = list(requested.link_local)
     return {
         "IPAMConfig": fixed or None,
         "Links": None,
-        "Aliases": list(wish.aliases) or None,
-        "MacAddress": place.mac_address if place is not None else wish.mac_address,
-        "DriverOpts": dict(wish.driver_opts) or None,
-        "GwPriority": wish.gw_priority,
+        "Aliases": list(requested.aliases) or None,
+        "MacAddress": attachment.mac_address if attachment is not None else requested.mac_address,
+        "DriverOpts": dict(requested.driver_opts) or None,
+        "GwPriority": requested.gw_priority,
         "NetworkID": network,
-        "EndpointID": _fingerprint(network, place) if place is not None else "",
+        "EndpointID": _fingerprint(network, attachment) if attachment is not None else "",
         "Gateway": next((each for each in gateways if ":" not in each), ""),
         "IPAddress": four[0],
         "IPPrefixLen": int(four[2] or 0),
@@ -326,10 +331,10 @@ def _endpoint(
     }
 
 
-def _fingerprint(network: str, place: NetworkAttachment) -> str:
+def _fingerprint(network: str, attachment: NetworkAttachment) -> str:
     """Return a synthetic endpoint id of the same length as Docker's. Some clients treat an endpoint without an id as
     not connected."""
-    return hashlib.sha256(f"{network} {place.mac_address} {place.addresses}".encode()).hexdigest()
+    return hashlib.sha256(f"{network} {attachment.mac_address} {attachment.addresses}".encode()).hexdigest()
 
 
 def mount_point(mount: Mount) -> dict[str, Any]:
@@ -364,15 +369,15 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     the image is unknown."""
     spec, own = container.spec.container, image.get("Config") or {}
     entrypoint, command = host_config.command_line(spec, own)
-    words = [*entrypoint, *command] or [""]
+    argv = [*entrypoint, *command] or [""]
     attached = endpoints(container, networks)
     published = _requested_ports(container)
     config = host_config.config(spec, own, _image_without_digest(container))
     shown = {
         "Id": container.id,
         "Created": rfc3339(container.created),
-        "Path": words[0],
-        "Args": words[1:],
+        "Path": argv[0],
+        "Args": argv[1:],
         "State": _state(container),
         "Image": image_id(container, image),
         "ResolvConfPath": "",
@@ -452,24 +457,24 @@ def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
 
 def _legacy_network_fields(attached: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     """Return the top-level network fields that older clients read, taken from the endpoint on the default network."""
-    place = attached.get("bridge") or _endpoint("", None, None, ())
+    endpoint = attached.get("bridge") or _endpoint("", None, None, ())
     names = (
         *("EndpointID", "Gateway", "GlobalIPv6Address", "GlobalIPv6PrefixLen"),
         *("IPAddress", "IPPrefixLen", "IPv6Gateway", "MacAddress"),
     )
-    return {name: place[name] for name in names}
+    return {name: endpoint[name] for name in names}
 
 
 def _state(container: Container) -> dict[str, Any]:
-    status, what = container.status, container.state
+    status, state = container.status, container.state
     health = container_state.health(status)
     return {
-        "Status": what,
-        "Running": what in container_state.LIVE,
-        "Paused": what == "paused",
-        "Restarting": what == "restarting",
+        "Status": state,
+        "Running": state in container_state.LIVE,
+        "Paused": state == "paused",
+        "Restarting": state == "restarting",
         "OOMKilled": status.oom_killed,
-        "Dead": what == "dead",
+        "Dead": state == "dead",
         "Pid": status.pid if container.running else 0,
         "ExitCode": exit_code(status),
         "Error": "" if container_state.began(status) else status.err,

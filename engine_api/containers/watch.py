@@ -67,7 +67,7 @@ def follows(task: Task, previous: Task | None) -> bool:
     return previous is None or last_made((previous, task)) is not previous
 
 
-async def wait_until_recorded(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:
+async def wait_until_recorded(client: Client, task: Task, predicate: Callable[[TaskStatus], bool]) -> None:
     """Wait until the managers have recorded a change that a node made to a task, so that the client's next request sees
     it."""
     with suppress(TimeoutError):
@@ -77,7 +77,7 @@ async def wait_until_recorded(client: Client, task: Task, holds: Callable[[TaskS
         ):
             async for event in events:
                 now = event.object.task
-                if now is not None and (holds(now.status) or terminal(now.status.state)):
+                if now is not None and (predicate(now.status) or terminal(now.status.state)):
                     return
 
 

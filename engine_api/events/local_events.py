@@ -36,9 +36,9 @@ class LocalEventBus:
         for queue in self._listeners:
             queue.put_nowait(message)
 
-    def since(self, moment: float) -> list[Message]:
+    def since(self, timestamp: float) -> list[Message]:
         """Return the retained events from that time on."""
-        return [each for each in self._history if each["timeNano"] >= moment * 1e9]
+        return [each for each in self._history if each["timeNano"] >= timestamp * 1e9]
 
     @contextmanager
     def listen(self) -> Generator[AsyncIterator[Message]]:
@@ -85,13 +85,13 @@ def publish_network_event(call: Call, network: Network, action: str, container: 
 # ------------------------------------------------------------------------------------------- by their answers
 
 
-def _pulled(call: Call, answer: Any) -> Iterator[LocalEvent]:
+def _pulled(call: Call, result: Any) -> Iterator[LocalEvent]:
     if name := call.text("fromImage"):
         tag = call.text("tag")
         yield _registry_event("pull", f"{name}{'@' if ':' in tag else ':'}{tag}" if tag else name)
 
 
-def _pushed(call: Call, answer: Any) -> Iterator[LocalEvent]:
+def _pushed(call: Call, result: Any) -> Iterator[LocalEvent]:
     yield _registry_event("push", call.part("name") + (f":{call.text('tag')}" if call.text("tag") else ""))
 
 
@@ -100,25 +100,25 @@ def _registry_event(action: str, text: str) -> LocalEvent:
     return "image", action, familiar(text), {"name": familiar(parse(text).repository)}
 
 
-def _removed(call: Call, answer: Any) -> Iterator[LocalEvent]:
-    rows = cast("list[Mapping[str, str]]", answer)
+def _removed(call: Call, result: Any) -> Iterator[LocalEvent]:
+    rows = cast("list[Mapping[str, str]]", result)
     gone = next((row["Deleted"] for row in rows if "Deleted" in row), "")
     for row in rows:
         id = row.get("Deleted") or gone or row.get("Untagged", "")
         yield "image", "delete" if "Deleted" in row else "untag", id, {"name": id}
 
 
-def _destroyed(call: Call, answer: Any) -> Iterator[LocalEvent]:
+def _destroyed(call: Call, result: Any) -> Iterator[LocalEvent]:
     yield "volume", "destroy", call.part("name"), {"driver": "local"}
 
 
-def _created(call: Call, answer: Any) -> Iterator[LocalEvent]:
-    yield "volume", "create", answer["Name"], {"driver": answer["Driver"]}
+def _created(call: Call, result: Any) -> Iterator[LocalEvent]:
+    yield "volume", "create", result["Name"], {"driver": result["Driver"]}
 
 
 def _pruned(kind: str) -> Callable[[Call, Any], Iterator[LocalEvent]]:
-    def events(call: Call, answer: Any) -> Iterator[LocalEvent]:
-        yield kind, "prune", "", {"reclaimed": str(answer.get("SpaceReclaimed", 0))}
+    def events(call: Call, result: Any) -> Iterator[LocalEvent]:
+        yield kind, "prune", "", {"reclaimed": str(result.get("SpaceReclaimed", 0))}
 
     return events
 
@@ -144,6 +144,6 @@ def publish_for_request(call: Call, route: tuple[str, str], response: web.Stream
     if derive is None or response.status >= 400:
         return
     body = response.body if isinstance(response, web.Response) else None
-    answer = json.loads(body) if isinstance(body, bytes) and body else None
-    for kind, action, id, attributes in derive(call, answer):
+    result = json.loads(body) if isinstance(body, bytes) and body else None
+    for kind, action, id, attributes in derive(call, result):
         publish(call, kind, action, id, attributes)

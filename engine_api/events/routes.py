@@ -39,25 +39,25 @@ async def events(call: Call) -> web.StreamResponse:
         )
     user = caller(call.request)
     # Local events are not attributed to stacks, so they cannot be filtered by a user's permissions.
-    stranger = user is not None and user.role == "user"
+    restricted = user is not None and user.role == "user"
     node = await own_node(call)
-    stranger = stranger or node not in ("", call.backend.config.node_id)  # they happen on this node
+    restricted = restricted or node not in ("", call.backend.config.node_id)  # they happen on this node
 
     async def write(message: Message) -> None:
         if passes(message, filters):
             await response.write(json.dumps(message, separators=(",", ":")).encode() + b"\n")
 
     with known.listen() as local_events:
-        past = deque(known.since(since) if since and not stranger else ())
+        history = deque(known.since(since) if since and not restricted else ())
         replayed, last = asyncio.Event(), (call.timestamp("until") or math.inf) * 1e9
 
         async def of_clients() -> None:
             with suppress(TimeoutError):
-                async with asyncio.timeout(HISTORY_TIMEOUT if past else 0):
+                async with asyncio.timeout(HISTORY_TIMEOUT if history else 0):
                     await replayed.wait()
-            await _write_history(past, last, write)
+            await _write_history(history, last, write)
             async for message in local_events:
-                if not stranger:
+                if not restricted:
                     await write(message)
 
         async with aclosing(_cluster_events(call, node, replayed)) as changes:
@@ -65,9 +65,9 @@ async def events(call: Call) -> web.StreamResponse:
             response = await start_stream(call, "application/json")
             async with run_concurrently(of_clients()):
                 async for message in changes:
-                    await _write_history(past, message["timeNano"], write)
+                    await _write_history(history, message["timeNano"], write)
                     await write(message)
-                await _write_history(past, last, write)
+                await _write_history(history, last, write)
     await response.write_eof()
     return response
 
@@ -79,11 +79,11 @@ def _since(call: Call) -> float:
 
 
 async def _write_history(
-    past: deque[Message], moment: float, write: Callable[[Message], Awaitable[None]]
+    history: deque[Message], timestamp: float, write: Callable[[Message], Awaitable[None]]
 ) -> None:
-    """Write the past events up to `moment` (Unix nanoseconds)."""
-    while past and past[0]["timeNano"] <= moment:
-        await write(past.popleft())
+    """Write the past events up to `timestamp` (Unix nanoseconds)."""
+    while history and history[0]["timeNano"] <= timestamp:
+        await write(history.popleft())
 
 
 async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:

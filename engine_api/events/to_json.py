@@ -143,7 +143,7 @@ def _container_events(
     now, previous = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
     stages = _STAGES[_STAGES.index(previous["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
     signalled = bool(previous.get("signalled"))
-    actions = [word for stage in stages for word in _steps(container, stage, signalled=signalled)]
+    actions = [action for stage in stages for action in _steps(container, stage, signalled=signalled)]
     if now["signalled"] and not signalled:
         actions.append("kill")
     if previous["stage"] == now["stage"] == "start" and previous["began"] != now["began"]:
@@ -203,8 +203,8 @@ def _network_events(
     container: Container, networks: Mapping[str, Network], action: str, time: float
 ) -> list[Message]:
     """Return the events for the networks that a container connects to or disconnects from."""
-    places = container.task.networks if container.task is not None else ()
-    known = [networks[each.network_id] for each in places if each.network_id in networks]
+    attachments = container.task.networks if container.task is not None else ()
+    known = [networks[each.network_id] for each in attachments if each.network_id in networks]
     return [message("network", action, each.id, membership(each, container), time, "local") for each in known]
 
 
@@ -252,7 +252,7 @@ def _steps(container: Container, stage: str, *, signalled: bool) -> Sequence[str
 
 
 def container_message(
-    container: Container, action: str, time: float, more: Mapping[str, str] | None = None
+    container: Container, action: str, time: float, extra: Mapping[str, str] | None = None
 ) -> Message:
     """Build a container event. It starts with the legacy fields, which tools that watch containers still read."""
     image = container.spec.container.image.partition("@")[0]
@@ -267,10 +267,10 @@ def container_message(
         "name": container.name,
         **code,
         **signal,
-        **(more or {}),
+        **(extra or {}),
     }
-    whole = message("container", action, container.id, attributes, time, "local")
-    return {"status": action, "id": container.id, "from": image, **whole}
+    event = message("container", action, container.id, attributes, time, "local")
+    return {"status": action, "id": container.id, "from": image, **event}
 
 
 def message(

@@ -68,8 +68,8 @@ class Sorted:
         self._in_memory: list[tuple[Place, bytes]] = []
         self._database: sqlite3.Connection | None = None
 
-    def add(self, place: Place, entry: bytes) -> None:
-        self._in_memory.append((place, entry))
+    def add(self, key: Place, entry: bytes) -> None:
+        self._in_memory.append((key, entry))
         if len(self._in_memory) >= BATCH_SIZE:
             self._spill()
 

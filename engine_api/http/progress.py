@@ -28,13 +28,13 @@ async def stream_progress(
     work: Callable[[Say], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
-    worded: Callable[[str], str] = str,
+    reword: Callable[[str], str] = str,
     *,
-    begun: bool = False,
+    send_headers: bool = False,
 ) -> web.StreamResponse:
     """Run `work`, and stream its progress and result to the client as Docker's JSON lines (see `lines` and
     `stream`)."""
-    return await stream(call, lines(work, line, last), worded, begun=begun)
+    return await stream(call, lines(work, line, last), reword, send_headers=send_headers)
 
 
 async def lines(
@@ -57,14 +57,14 @@ async def lines(
 async def stream(
     call: Call,
     entries: AsyncGenerator[Line],
-    worded: Callable[[str], str] = str,
+    reword: Callable[[str], str] = str,
     *,
-    begun: bool = False,
+    send_headers: bool = False,
 ) -> web.StreamResponse:
-    """Stream JSON lines. A failure before the first line is a normal error response, unless `begun` sends the headers
-    first; a later failure becomes the last line. `worded` rewrites error messages for the client."""
+    """Stream JSON lines. A failure before the first line is a normal error response, unless `send_headers` sends the
+    headers first; a later failure becomes the last line. `reword` rewrites error messages for the client."""
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
-    if begun:
+    if send_headers:
         await response.prepare(call.request)
 
     async def write(entry: Line) -> None:
@@ -76,7 +76,7 @@ async def stream(
             async for entry in found:
                 await write(entry)
         except PyswarmError as error:
-            text = worded(str(error))
+            text = reword(str(error))
             if not response.prepared:
                 raise named(class_name(error), text) from None
             code = _CODE.search(text)
@@ -93,11 +93,11 @@ def body(call: Call) -> AsyncIterator[bytes]:
 
 
 async def sent(
-    call: Call, response: web.StreamResponse, asked: NodeRequest[Any], *, node: str = ""
+    call: Call, response: web.StreamResponse, request: NodeRequest[Any], *, node: str = ""
 ) -> web.StreamResponse:
     """Stream the data that a node sends ("" for this manager's node). A failure before the first chunk is a normal
     error response."""
-    async with aclosing(pieces(call.client, asked, node=node)) as data:
+    async with aclosing(pieces(call.client, request, node=node)) as data:
         async for piece in data:
             await response.prepare(call.request)
             await response.write(piece)

@@ -64,11 +64,11 @@ class Call:
             self.request[CLIENT] = _client_for(own, sender) if sender is not None else own
         return self.request[CLIENT]
 
-    async def require_admin(self, what: str) -> None:
+    async def require_admin(self, action: str) -> None:
         """Require the admin role for an action that this process performs itself. Raises PermissionDenied."""
         user = (await self.client.info()).user
         if user is not None and not any(grant.role == "admin" for grant in user.grants):
-            raise PermissionDenied(f"{user.name} is not allowed to {what}: the admin role is required")
+            raise PermissionDenied(f"{user.name} is not allowed to {action}: the admin role is required")
 
     def part(self, name: str) -> str:
         """Return a path parameter, such as `id` in `/services/{id}`."""
@@ -95,12 +95,12 @@ class Call:
 
     def size(self) -> tuple[int, int]:
         """Return the rows and columns of the client's terminal."""
-        for name, what in (("h", "height"), ("w", "width")):
+        for name, label in (("h", "height"), ("w", "width")):
             text = self.text(name)
             if not text.removeprefix("-").isdecimal():
-                raise Invalid(f'invalid resize {what} "{text}": invalid syntax')
+                raise Invalid(f'invalid resize {label} "{text}": invalid syntax')
             if not 0 <= self.number(name) < 1 << 32:
-                raise Invalid(f'invalid resize {what} "{text}": value out of range')
+                raise Invalid(f'invalid resize {label} "{text}": value out of range')
         return self.number("h"), self.number("w")
 
     def timestamp(self, name: str) -> float:
@@ -196,31 +196,31 @@ def caller(request: web.Request) -> Peer | None:
             return None
         return Peer("admin", by=account_of(peer_credentials(connection)[1]))
     certificate = tls.getpeercert(binary_form=True)
-    who = identity(ssl.DER_cert_to_PEM_cert(certificate)) if certificate is not None else None
-    if who is None or who.role not in PEOPLE:
+    peer = identity(ssl.DER_cert_to_PEM_cert(certificate)) if certificate is not None else None
+    if peer is None or peer.role not in PEOPLE:
         raise PermissionDenied(
             "a context's client certificate is required: create one with `pyswarm context export`"
         )
-    if who.role == "user":
-        return Peer("user", who.node_id, who.cluster_id)
-    return Peer("admin", by=who.node_id)
+    if peer.role == "user":
+        return Peer("user", peer.node_id, peer.cluster_id)
+    return Peer("admin", by=peer.node_id)
 
 
 def read_filters(text: str) -> Pairs:
     """Parse filters into (key, value) pairs. Raises Invalid."""
-    wrong = Invalid(f'invalid filter {text!r}: use {{"name": ["value"]}}')
+    invalid = Invalid(f'invalid filter {text!r}: use {{"name": ["value"]}}')
     try:
         found = json.loads(text)
     except (ValueError, RecursionError):
-        raise wrong from None
+        raise invalid from None
     if not isinstance(found, dict):
-        raise wrong
+        raise invalid
     pairs: list[tuple[str, str]] = []
     for key, values in cast("dict[str, Any]", found).items():
         if isinstance(values, Mapping):
             values = list(cast("Mapping[str, Any]", values))  # a set: the values are ignored
         if not isinstance(values, list):
-            raise wrong
+            raise invalid
         pairs += [(key, str(value)) for value in cast("list[Any]", values)]
     return tuple(pairs)
 

@@ -66,8 +66,8 @@ class Connection:
         upgraded = request.headers.get("Upgrade", "").lower() == "tcp"
         kind = media_type(request.path, terminal=terminal)
         status = "101 UPGRADED" if upgraded else "200 OK"
-        more = "Connection: Upgrade\r\nUpgrade: tcp\r\n" if upgraded else ""
-        self._writer.write(f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\n{more}\r\n".encode())
+        upgrade_headers = "Connection: Upgrade\r\nUpgrade: tcp\r\n" if upgraded else ""
+        self._writer.write(f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\n{upgrade_headers}\r\n".encode())
 
     async def write(self, stream: str, data: bytes) -> None:
         if stream in self._wanted:

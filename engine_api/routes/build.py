@@ -56,22 +56,22 @@ async def build(call: Call) -> web.StreamResponse:
         )
     if call.flag("squash"):
         raise Invalid("squash is not supported: use a separate build stage and COPY")
-    asked = await _with_cache(call, arguments(call))
-    data = body(call) if asked.context == "-" else None
+    request = await _with_cache(call, arguments(call))
+    data = body(call) if request.context == "-" else None
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         id = str(result["id"]).removeprefix("sha256:")
         publish_image_event(call, "create", id)
-        for name in asked.tags:
+        for name in request.tags:
             publish_image_event(call, "tag", id, familiar(name))
         if call.flag("q"):
             return [{"stream": f"sha256:{id}\n"}]
         lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
-        return lines + [{"stream": f"Successfully tagged {name}\n"} for name in asked.tags]
+        return lines + [{"stream": f"Successfully tagged {name}\n"} for name in request.tags]
 
-    async def built(say: node_client.Say) -> Mapping[str, Any]:
-        async with joined(call.client, asked) as wanted:
-            return await node_client.ask(call.client, wanted, data=data, say=say)
+    async def built(on_progress: node_client.Say) -> Mapping[str, Any]:
+        async with joined(call.client, request) as wanted:
+            return await node_client.ask(call.client, wanted, data=data, say=on_progress)
 
     def line(text: str) -> Line | None:
         return None if call.flag("q") else printed(text)
@@ -85,16 +85,16 @@ async def build(call: Call) -> web.StreamResponse:
     )
 
 
-async def _with_cache(call: Call, asked: BuildImage) -> BuildImage:
+async def _with_cache(call: Call, request: BuildImage) -> BuildImage:
     """Disable the cache if none of the `cache_from` images is present, since Docker would take cached steps only from
     them."""
-    if not asked.cache_from or any("=" in name for name in asked.cache_from):
-        return asked
-    for name in asked.cache_from:
+    if not request.cache_from or any("=" in name for name in request.cache_from):
+        return request
+    for name in request.cache_from:
         with suppress(NotFound):
             await node_client.ask(call.client, InspectImage(name=name))
-            return asked
-    return replace(asked, cache_from=(), no_cache=True)
+            return request
+    return replace(request, cache_from=(), no_cache=True)
 
 
 def failed(text: str) -> str:
@@ -181,14 +181,14 @@ def _json(call: Call, name: str) -> Any:
 async def prune(call: Call) -> web.Response:
     """Prune the build cache, which consists of the unnamed images that build steps leave behind."""
     pairs = (("until" if key == "unused-for" else key, value) for key, value in call.filters())
-    meant = chosen(pairs, call.backend.clock.now())
-    asked = PruneImages(
+    selection = chosen(pairs, call.backend.clock.now())
+    request = PruneImages(
         steps="all" if call.flag("all") else "old",
-        before=meant.before,
-        labels=meant.labels,
-        without=meant.without,
+        before=selection.before,
+        labels=selection.labels,
+        without=selection.without,
     )
-    result = await node_client.ask(call.client, asked)
+    result = await node_client.ask(call.client, request)
     return json_response({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
 
 

@@ -27,23 +27,23 @@ _IDLE = ("/sbin/docker-init", "-P")
 
 
 @asynccontextmanager
-async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage]:
+async def joined(client: Client, request: BuildImage) -> AsyncGenerator[BuildImage]:
     """Yield the build request with its `--network` resolved for this manager's node. The result is valid only within
     the context. Raises NotFound for an unknown network or container."""
-    if asked.network in _BUILTIN_MODES:
-        yield asked
+    if request.network in _BUILTIN_MODES:
+        yield request
         return
-    here = (await client.info()).node_id
-    kind, _, ref = asked.network.partition(":")
+    node_id = (await client.info()).node_id
+    kind, _, ref = request.network.partition(":")
     if kind == "container":
         task = live(await find(client, ref))
-        if task.node_id != here:
+        if task.node_id != node_id:
             raise Invalid(f"container {ref} is not on the node that runs the build")
-        yield replace(asked, network=f"container:{task.id}")
+        yield replace(request, network=f"container:{task.id}")
         return
-    network = await client.get(Network, asked.network)
-    async with _container(client, network.spec.name, here) as id:
-        yield replace(asked, network=f"container:{id}")
+    network = await client.get(Network, request.network)
+    async with _container(client, network.spec.name, node_id) as id:
+        yield replace(request, network=f"container:{id}")
 
 
 @asynccontextmanager

@@ -29,13 +29,15 @@ async def df(call: Call) -> web.Response:
         raise Invalid(f"unknown object type: {unknown[0]}: one of {', '.join(KINDS)}")
     client = call.client
     used = await node_client.ask(client, DiskUse())
-    here = call.backend.config.node_id
+    node_id = call.backend.config.node_id
     found: dict[str, Any] = {"LayersSize": used["images"]["size"]}
-    found_here = containers(await client.services(), await client.tasks([("node", here)]))
-    everything = [each for each in found_here if each.node == here]
-    images = await images_of(client, everything)
+    found_here = containers(await client.services(), await client.tasks([("node", node_id)]))
+    local_containers = [each for each in found_here if each.node == node_id]
+    images = await images_of(client, local_containers)
     if "image" in wanted:
-        users = Counter(view.image_id(each, images.get(view.image_name(each), {})) for each in everything)
+        users = Counter(
+            view.image_id(each, images.get(view.image_name(each), {})) for each in local_containers
+        )
         found["Images"] = [
             with_virtual_size(call, {"ParentId": "", **image, "Containers": users[image["Id"]]})
             for image in await node_client.ask(client, ListImages(users=False))
@@ -50,7 +52,7 @@ async def df(call: Call) -> web.Response:
                 sizes.get(each.id, 0),
                 images,
             )
-            for each in everything
+            for each in local_containers
         ]
     if "volume" in wanted:
         listed = await node_client.ask(client, ListVolumes())

@@ -78,8 +78,8 @@ async def _name(call: Call) -> str:
     if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await local_tags(
         call, short[1]
     ):
-        here = await node_client.ask(call.client, ListImages(all=True, users=False))
-        ids = [each["Id"] for each in here if each["Id"].startswith(f"sha256:{short[1]}")]
+        local = await node_client.ask(call.client, ListImages(all=True, users=False))
+        ids = [each["Id"] for each in local if each["Id"].startswith(f"sha256:{short[1]}")]
         return ids[0] if len(ids) == 1 else name
     return name
 
@@ -128,21 +128,21 @@ async def remove(call: Call) -> web.Response:
     image = await _inspected(call, name)
     if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
         await _refuse_if_used_by_unstarted(call, name, image)
-    asked = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
+    request = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
     try:
-        return json_response(await node_client.ask(call.client, asked))
+        return json_response(await node_client.ask(call.client, request))
     except Conflict as error:
         users = await _containers_using(
             call, image, await call.client.tasks([("node", call.backend.config.node_id)])
         )
-        raise Conflict(_conflict(name, image, users, forced=asked.force) or str(error)) from None
+        raise Conflict(_conflict(name, image, users, forced=request.force) or str(error)) from None
 
 
 async def _containers_using(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
     """Return this node's containers that use the image, running ones first."""
     found = containers(await call.client.services(), tasks)
-    here = [each for each in found if each.node == call.backend.config.node_id]
-    users = [each for each in here if (await image_of(call.client, each)).get("Id") == image["Id"]]
+    local = [each for each in found if each.node == call.backend.config.node_id]
+    users = [each for each in local if (await image_of(call.client, each)).get("Id") == image["Id"]]
     return sorted(users, key=lambda each: not each.running)
 
 
@@ -179,21 +179,21 @@ async def _refuse_if_used_by_unstarted(call: Call, name: str, image: Image) -> N
 async def prune(call: Call) -> web.Response:
     """Remove unused dangling images. With `dangling=false`, also remove tagged images that no service refers to."""
     pairs = call.filters()
-    everything = not all(flag(value) for key, value in pairs if key == "dangling")
-    meant = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
+    all_images = not all(flag(value) for key, value in pairs if key == "dangling")
+    selection = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
     specs: list[ServiceSpec] = []
     for service in await call.client.services():
         specs += [service.spec, *([service.previous_spec] if service.previous_spec is not None else [])]
-    asked = PruneImages(
-        all=everything,
-        before=meant.before,
-        labels=tuple(meant.labels),
-        without=tuple(meant.without),
+    request = PruneImages(
+        all=all_images,
+        before=selection.before,
+        labels=tuple(selection.labels),
+        without=tuple(selection.without),
         keep=tuple(sorted({spec.task.container.image for spec in specs})),
     )
-    before = await node_client.ask(call.client, ListImages(users=False)) if everything else ()
+    before = await node_client.ask(call.client, ListImages(users=False)) if all_images else ()
     names = {each["Id"]: each["RepoTags"] for each in before}
-    result = await node_client.ask(call.client, asked)
+    result = await node_client.ask(call.client, request)
     deleted: list[Mapping[str, str]] = []
     for id in (f"sha256:{each}" for each in result["deleted"]):
         deleted += [*({"Untagged": name} for name in names.get(id, ())), {"Deleted": id}]
@@ -226,7 +226,7 @@ async def get_all(call: Call) -> web.StreamResponse:
 async def load(call: Call) -> web.StreamResponse:
     names: list[str] = []
     wanted = platforms.read(call.texts("platform"))
-    asked = LoadImages(platforms=tuple(f"{each.os}/{each.architecture}" for each in wanted))
+    request = LoadImages(platforms=tuple(f"{each.os}/{each.architecture}" for each in wanted))
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         names.extend(result["loaded"])
@@ -234,10 +234,10 @@ async def load(call: Call) -> web.StreamResponse:
 
     response = await stream_progress(
         call,
-        lambda say: node_client.ask(call.client, asked, data=body(call), say=say),
+        lambda say: node_client.ask(call.client, request, data=body(call), say=say),
         lambda text: None,
         last,
-        begun=True,
+        send_headers=True,
     )
     for name in names:
         with suppress(NotFound):  # removed in the meantime

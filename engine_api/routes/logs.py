@@ -52,20 +52,20 @@ async def stream(
     kind = media_type(call.request.path, terminal=tty)
     response = await start_stream(call, kind) if wanted.follow else None
     warnings: list[str] = []
-    held = bytearray()
+    buffer = bytearray()
     try:
         async for data in _output_chunks(call, wanted, warnings, tty=tty, runs=runs, own=details):
-            held += data
-            if response is not None or len(held) > BUFFER_SIZE:
+            buffer += data
+            if response is not None or len(buffer) > BUFFER_SIZE:
                 response = response or await start_stream(call, kind)
-                await response.write(bytes(held))
-                held.clear()
+                await response.write(bytes(buffer))
+                buffer.clear()
     except PyswarmError as error:
         warnings.append(str(error))
     if warnings and not tty:
-        held += framed("error", (INCOMPLETE + "; ".join(warnings) + "\n").encode())
+        buffer += framed("error", (INCOMPLETE + "; ".join(warnings) + "\n").encode())
     response = response or await start_stream(call, kind)
-    await response.write(bytes(held))
+    await response.write(bytes(buffer))
     await response.write_eof()
     return response
 
@@ -112,13 +112,13 @@ class Lines:
             return self._add_fragment(message.task_id, message.stream, message.data)
         # A long log passes millions of lines through here, so the work per line is kept minimal.
         parts: list[bytes] = []
-        add, begun, tty = parts.append, self._partial, self._tty
+        add, partial, tty = parts.append, self._partial, self._tty
         for line in message.lines.split(b"\n"):
             fields = line.split(b" ", 3)
             if len(fields) < 4 or fields[1] not in OUTPUTS:
                 continue
             _, stream, tag, text = fields
-            if begun or tag != b"F":
+            if partial or tag != b"F":
                 data = text if tag[:1] == b"P" else text + b"\n"
                 add(self._add_fragment(message.task_id, stream.decode(), data))
                 continue
@@ -162,10 +162,10 @@ def details_of(spec: TaskSpec) -> str:
     known = {"labels": spec.container.labels, "env": variables}
     return _details(
         {
-            name: its[name]
-            for key, its in known.items()
+            name: value[name]
+            for key, value in known.items()
             for name in options.get(key, "").split(",")
-            if name in its
+            if name in value
         }
     )
 

@@ -82,26 +82,26 @@ async def inspect(call: Call) -> web.Response:
     if scope not in ("", "swarm", found.spec.scope):
         raise NotFound(f"network {name} not found in the scope {scope}: its scope is {found.spec.scope}")
     services, tasks = await call.client.services(), await call.client.tasks([("desired-state", "running")])
-    on_it = None
+    members = None
     if call.flag("verbose"):
-        on_it = structs.network_services(found, services, tasks, await call.client.nodes())
+        members = structs.network_services(found, services, tasks, await call.client.nodes())
     return json_response(
-        {**structs.network(found, on_it), "Containers": _members(found, containers(services, tasks))}
+        {**structs.network(found, members), "Containers": _members(found, containers(services, tasks))}
     )
 
 
-def _members(network: Network, everything: Iterable[Container]) -> dict[str, Any]:
+def _members(network: Network, all_containers: Iterable[Container]) -> dict[str, Any]:
     """Return the containers running on the network, on any node, by id."""
     members: dict[str, Any] = {}
-    for each in everything:
-        place = endpoints(each, {network.id: network}).get(network.spec.name)
-        if place is not None and each.running:
+    for each in all_containers:
+        endpoint = endpoints(each, {network.id: network}).get(network.spec.name)
+        if endpoint is not None and each.running:
             members[each.id] = {
                 "Name": each.name,
-                "EndpointID": place["EndpointID"],
-                "MacAddress": place["MacAddress"],
-                "IPv4Address": _cidr(place["IPAddress"], place["IPPrefixLen"]),
-                "IPv6Address": _cidr(place["GlobalIPv6Address"], place["GlobalIPv6PrefixLen"]),
+                "EndpointID": endpoint["EndpointID"],
+                "MacAddress": endpoint["MacAddress"],
+                "IPv4Address": _cidr(endpoint["IPAddress"], endpoint["IPPrefixLen"]),
+                "IPv6Address": _cidr(endpoint["GlobalIPv6Address"], endpoint["GlobalIPv6PrefixLen"]),
             }
     return members
 
@@ -137,8 +137,10 @@ async def remove(call: Call) -> web.Response:
         await call.client.remove("network", name)
     except InUse as error:
         found = await call.client.get(Network, name)
-        on_it = _members(found, containers(await call.client.services(), await call.client.tasks()))
-        names = ", ".join(f'name:"{each["Name"]}" id:"{each["EndpointID"][:12]}"' for each in on_it.values())
+        members = _members(found, containers(await call.client.services(), await call.client.tasks()))
+        names = ", ".join(
+            f'name:"{each["Name"]}" id:"{each["EndpointID"][:12]}"' for each in members.values()
+        )
         raise PermissionDenied(
             f"error while removing network: network {found.spec.name} has active endpoints ({names or error})"
         ) from None
@@ -147,10 +149,10 @@ async def remove(call: Call) -> web.Response:
 
 async def prune(call: Call) -> web.Response:
     """Remove the networks that no service or task uses."""
-    meant = chosen(call.filters(), call.backend.clock.now())
+    selection = chosen(call.filters(), call.backend.clock.now())
     removed: list[str] = []
     for found in await call.client.networks([("dangling", "true"), ("type", "custom")]):
-        if meant.takes(found.spec.labels, found.meta.created_at):
+        if selection.takes(found.spec.labels, found.meta.created_at):
             with suppress(Conflict, NotFound):  # used or removed since it was listed
                 await call.client.remove("network", found.id)
                 removed.append(found.spec.name)

@@ -72,8 +72,8 @@ PUSH = LayerStatuses("Preparing", "Pushing", "Layer already exists", "Pushed")
 class Layers:
     """Tracks the transfer of one image's layers."""
 
-    def __init__(self, words: LayerStatuses) -> None:
-        self._statuses = words
+    def __init__(self, statuses: LayerStatuses) -> None:
+        self._statuses = statuses
         self._open: dict[str, None] = {}
         """The layers that have been announced but are not complete."""
 
@@ -127,18 +127,18 @@ async def create(call: Call) -> web.StreamResponse:
     if tag or _is_tagged(name):
         return await _stream_lines(call, _pull_lines(call, tagged(name, tag), auth, platform))
 
-    async def everything() -> AsyncGenerator[Line]:
+    async def all_lines() -> AsyncGenerator[Line]:
         for each in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
             async with aclosing(_pull_lines(call, tagged(name, each), auth, platform)) as found:
                 async for line in found:
                     yield line
 
-    return await _stream_lines(call, everything())
+    return await _stream_lines(call, all_lines())
 
 
 async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
     """Import a root file system from a URL, or from the request body (`-`)."""
-    asked = ImportImage(
+    request = ImportImage(
         source=source,
         name=tagged(call.text("repo"), call.text("tag")) if call.text("repo") else "",
         message=call.text("message"),
@@ -153,7 +153,7 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
 
     return await stream_progress(
         call,
-        lambda say: node_client.ask(call.client, asked, data=data, say=say),
+        lambda say: node_client.ask(call.client, request, data=data, say=say),
         lambda text: None,
         last,
     )
@@ -161,29 +161,29 @@ async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
 
 async def _pull_lines(call: Call, reference: str, auth: str, platform: str) -> AsyncGenerator[Line]:
     wanted, layers = parse(reference), Layers(PULL)
-    asked = PullImage(reference=reference, auth=auth, platform=platform, bars=True)
-    begun: Line = {"status": f"Pulling from {wanted.path}", "id": wanted.digest or wanted.tag}
+    request = PullImage(reference=reference, auth=auth, platform=platform, bars=True)
+    first_line: Line = {"status": f"Pulling from {wanted.path}", "id": wanted.digest or wanted.tag}
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         digest, newer = result.get("digest"), result.get("newer", True)
-        what = "Downloaded newer image for" if newer else "Image is up to date for"
+        outcome = "Downloaded newer image for" if newer else "Image is up to date for"
         return [
             *layers.rest(),
             *([{"status": f"Digest: {digest}"}] if digest else []),
-            {"status": f"Status: {what} {familiar(reference)}"},
+            {"status": f"Status: {outcome} {familiar(reference)}"},
         ]
 
     async def pull(say: node_client.Say) -> Mapping[str, Any]:
         try:
-            return await node_client.ask(call.client, asked, say=say)
+            return await node_client.ask(call.client, request, say=say)
         except (NotFound, PermissionDenied) as error:
             raise _pull_error(reference, error, anonymous=not auth) from None
 
     async with aclosing(lines(pull, layers.line, last)) as found:
         async for line in found:
-            if begun:
-                yield begun
-                begun = {}
+            if first_line:
+                yield first_line
+                first_line = {}
             yield line
 
 
@@ -207,8 +207,8 @@ async def local_tags(call: Call, name: str) -> list[str]:
     """Return the name itself if it has a tag, and otherwise all local tags of that repository."""
     if _is_tagged(name):
         return [name]
-    here = await node_client.ask(call.client, ListImages(users=False))
-    return [tag for each in here for tag in each["RepoTags"] if tag.rpartition(":")[0] == familiar(name)]
+    local = await node_client.ask(call.client, ListImages(users=False))
+    return [tag for each in local for tag in each["RepoTags"] if tag.rpartition(":")[0] == familiar(name)]
 
 
 async def push(call: Call) -> web.StreamResponse:
@@ -222,7 +222,7 @@ async def push(call: Call) -> web.StreamResponse:
                 reference, await node_client.ask(call.client, InspectImage(name=reference)), wanted
             )
 
-    async def everything() -> AsyncGenerator[Line]:
+    async def all_lines() -> AsyncGenerator[Line]:
         yield {"status": f"The push refers to repository [{repository}]"}
         if not chosen:
             raise Invalid(f"An image does not exist locally with the tag: {name}")
@@ -231,11 +231,11 @@ async def push(call: Call) -> web.StreamResponse:
                 async for line in found:
                     yield line
 
-    return await _stream_lines(call, everything())
+    return await _stream_lines(call, all_lines())
 
 
 def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
-    layers, asked = Layers(PUSH), PushImage(reference=reference, auth=auth, bars=True)
+    layers, request = Layers(PUSH), PushImage(reference=reference, auth=auth, bars=True)
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         tag, digest, size = parse(reference).tag, result.get("digest", ""), result.get("size", 0)
@@ -245,7 +245,7 @@ def _push_lines(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
             {"progressDetail": {}, "aux": {"Tag": tag, "Digest": digest, "Size": size}},
         ]
 
-    return lines(lambda say: node_client.ask(call.client, asked, say=say), layers.line, last)
+    return lines(lambda say: node_client.ask(call.client, request, say=say), layers.line, last)
 
 
 async def _stream_lines(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
@@ -259,8 +259,8 @@ async def inspect(call: Call) -> web.Response:
     """Describe an image from its registry or from the cluster's own images. The Docker client uses this to pin a
     service's image."""
     # Clients expand short names, but an image built in the cluster is stored under its short name.
-    asked = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
-    return json_response(await node_client.ask(call.client, asked))
+    request = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
+    return json_response(await node_client.ask(call.client, request))
 
 
 async def search(call: Call) -> web.Response:
@@ -268,9 +268,9 @@ async def search(call: Call) -> web.Response:
     limit = call.number("limit") or 25
     if not 1 <= limit <= 100:
         raise Invalid(f"limit {limit} is outside the range of [1, 100]")
-    asked = SearchImages(term=call.text("term"), limit=limit, auth=call.registry_auth())
+    request = SearchImages(term=call.text("term"), limit=limit, auth=call.registry_auth())
     checks = [_search_filter(name, value) for name, value in call.filters()]
-    found = await node_client.ask(call.client, asked)
+    found = await node_client.ask(call.client, request)
     return json_response([each for each in found if all(passes(each) for passes in checks)])
 
 
@@ -286,14 +286,14 @@ def _search_filter(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]
 async def login(call: Call) -> web.Response:
     """Check credentials against a registry. Clients store the password themselves."""
     user = structs.login(await call.body())
-    asked = CheckLogin(
+    request = CheckLogin(
         server=domain(key(user.server)),
         username=user.name,
         password=user.password,
         identity_token=user.identity_token,
     )
     try:
-        await node_client.ask(call.client, asked)
+        await node_client.ask(call.client, request)
     except PermissionDenied:
         return error_response(401, "unauthorized: incorrect username or password")
     return json_response({"Status": "Login Succeeded", "IdentityToken": user.identity_token})

@@ -29,8 +29,8 @@ class Payload(Generic[T]):
     async def ls(self, call: Call) -> web.Response:
         pairs = call.filters()
         names = {value for key, value in pairs if key == "names"}
-        answered = await call.client.list(self.kind, [pair for pair in pairs if pair[0] != "names"])
-        found: tuple[T, ...] = getattr(answered, f"{self.kind}s")
+        response = await call.client.list(self.kind, [pair for pair in pairs if pair[0] != "names"])
+        found: tuple[T, ...] = getattr(response, f"{self.kind}s")
         return json_response([self.show(each) for each in found if not names or each.spec.name in names])
 
     async def create(self, call: Call) -> web.Response:

@@ -24,9 +24,9 @@ from pyswarm.status.replica_counts import ServiceCounts
 
 async def ls(call: Call) -> web.Response:
     """List services, omitting those that represent standalone containers."""
-    (listed, counts), usual = await both(_listed(call), _default_attachment(call))
+    (listed, counts), default_network = await both(_listed(call), _default_attachment(call))
     return list_response(
-        _ENTRY_CACHE.of(each.id, each, usual, counts.get(each.id))
+        _ENTRY_CACHE.of(each.id, each, default_network, counts.get(each.id))
         for each in listed
         if not each.spec.standalone
     )
@@ -40,9 +40,9 @@ async def _listed(call: Call) -> tuple[Sequence[Service], Mapping[str, ServiceCo
 
 
 def _entry(
-    service: Service, usual: tuple[NetworkAttachmentSpec, ...], counts: ServiceCounts | None
+    service: Service, default_network: tuple[NetworkAttachmentSpec, ...], counts: ServiceCounts | None
 ) -> object:
-    return structs.service(_without_default_network(service, usual), counts=counts)
+    return structs.service(_without_default_network(service, default_network), counts=counts)
 
 
 _ENTRY_CACHE = Entries(_entry)
@@ -59,9 +59,11 @@ def _reject_standalone(service: Service) -> Service:
 
 
 async def inspect(call: Call) -> web.Response:
-    service, usual = await both(_find_service(call), _default_attachment(call))
+    service, default_network = await both(_find_service(call), _default_attachment(call))
     return json_response(
-        structs.service(_without_default_network(service, usual), defaults=call.flag("insertDefaults"))
+        structs.service(
+            _without_default_network(service, default_network), defaults=call.flag("insertDefaults")
+        )
     )
 
 
@@ -71,9 +73,9 @@ async def _default_attachment(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
     return tuple(NetworkAttachmentSpec(target=each.id) for each in found if each.spec.name == DEFAULT_NETWORK)
 
 
-def _without_default_network(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
+def _without_default_network(service: Service, default_network: tuple[NetworkAttachmentSpec, ...]) -> Service:
     """Hide the default network attachment, because clients compare the spec with what they requested."""
-    if service.spec.task.networks != usual:
+    if service.spec.task.networks != default_network:
         return service
     return replace(service, spec=replace(service.spec, task=replace(service.spec.task, networks=())))
 
@@ -82,8 +84,8 @@ async def create(call: Call) -> web.Response:
     spec = _with_auth(structs.service_spec(await call.body()), call.registry_auth())
     if not spec.name:
         spec = replace(spec, name=random_name(RandomIds()))
-    made = await call.client.create(spec)
-    return json_response({"ID": made.id, "Warnings": None}, 201)
+    created = await call.client.create(spec)
+    return json_response({"ID": created.id, "Warnings": None}, 201)
 
 
 async def update(call: Call) -> web.Response:
@@ -96,9 +98,9 @@ async def update(call: Call) -> web.Response:
         return json_response({"Warnings": None})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
-    same = spec.task.container.image == service.spec.task.container.image
+    same_image = spec.task.container.image == service.spec.task.container.image
     await call.client.update(
-        service, spec, resolve_image="never" if same else "always", previous_login=login != "spec"
+        service, spec, resolve_image="never" if same_image else "always", previous_login=login != "spec"
     )
     return json_response({"Warnings": None})
 

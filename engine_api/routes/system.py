@@ -59,8 +59,10 @@ async def version(call: Call) -> web.Response:
 async def info(call: Call) -> web.Response:
     if call.backend.locked:
         config = call.backend.config
-        alone = InfoResponse(version=__version__, node_id=config.node_id, node_addr=config.advertise_addr)
-        return json_response(structs.info(alone, None, "locked", manager=False))
+        local_info = InfoResponse(
+            version=__version__, node_id=config.node_id, node_addr=config.advertise_addr
+        )
+        return json_response(structs.info(local_info, None, "locked", manager=False))
     found = await call.client.info()
     node = await own_node(call)
     own = await call.client.get(Node, node or "self")
@@ -124,8 +126,8 @@ async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
         for each in await call.client.nodes([("role", "manager")])
         if each.manager_status is not None
     ]
-    whole: Mapping[str, Any] = shown["Cluster"]
-    signed = {**whole, "TLSInfo": with_issuer(whole["TLSInfo"])} if whole else None
+    cluster_json: Mapping[str, Any] = shown["Cluster"]
+    signed = {**cluster_json, "TLSInfo": with_issuer(cluster_json["TLSInfo"])} if cluster_json else None
     return {"RemoteManagers": found, "Cluster": signed}
 
 
@@ -159,7 +161,7 @@ def _plugins(node: Node) -> Mapping[str, list[str] | None]:
     pairs = [each.partition("/") for each in node.description.plugins]
     kinds = ("Volume", "Network", "Log")
     return {
-        **{kind: sorted(name for what, _, name in pairs if what == kind) for kind in kinds},
+        **{kind: sorted(name for plugin_kind, _, name in pairs if plugin_kind == kind) for kind in kinds},
         "Authorization": None,
     }
 

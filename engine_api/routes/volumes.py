@@ -61,7 +61,7 @@ async def ls(call: Call) -> web.Response:
 
 
 def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool:
-    def holds(key: str, value: str) -> bool:
+    def matches(key: str, value: str) -> bool:
         return {
             "name": part_of(value, row["Name"]),
             "label": carries(row.get("Labels") or {}, value),
@@ -69,7 +69,7 @@ def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool
             "dangling": used != (value.lower() in ("true", "1")),
         }.get(key, False)
 
-    return met(by_key(pairs), holds)
+    return met(by_key(pairs), matches)
 
 
 async def inspect(call: Call) -> web.Response:
@@ -96,11 +96,11 @@ async def create(call: Call) -> web.Response:
         spec = replace(spec, name=name, labels={**spec.labels, ANONYMOUS: ""})
     with suppress(NotFound):
         return json_response(await _find_volume(call.client, spec.name), 201)
-    made = cast("Volume", await call.client.create(spec))
+    created = cast("Volume", await call.client.create(spec))
     if not spec.driver.options:
         with suppress(PyswarmError):  # otherwise the first container that mounts it creates the directory
             await node_client.ask(call.client, MakeVolume(name=spec.name, labels=spec.labels))
-    return json_response(await _find_volume(call.client, made.spec.name), 201)
+    return json_response(await _find_volume(call.client, created.spec.name), 201)
 
 
 async def update(call: Call) -> web.Response:
@@ -152,12 +152,12 @@ async def _containers_using(client: Client, name: str) -> list[Container]:
 async def prune(call: Call) -> web.Response:
     """Remove this node's unused anonymous volumes or, with the filter `all=true`, all its unused volumes."""
     pairs = call.filters()
-    everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
-    meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
+    all_volumes = any(key == "all" and value in ("true", "1") for key, value in pairs)
+    selection = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
     pruned = await volume_deletion.prune(
         call.client,
-        meant,
-        named=everything,
+        selection,
+        named=all_volumes,
         trying=lambda: suppress(Conflict, NotFound),
         on=call.backend.config.node_id,
     )

@@ -128,7 +128,7 @@ _CONTAINER_EXTRA = (
 def mount_json(mount: Mount) -> Struct:
     options: dict[str, Struct] = {}
     if mount.type == "bind":
-        read_only = {name: mount.bind_read_only == how for how, name in _READ_ONLY.items()}
+        read_only = {name: mount.bind_read_only == mode for mode, name in _READ_ONLY.items()}
         options["BindOptions"] = go_struct("*mount.BindOptions", {}, {**written(mount, _BIND), **read_only})
     if mount.type == "volume":
         driver = {"DriverConfig": driver_json(mount.volume_driver, "*mount.Driver")}
@@ -150,13 +150,13 @@ def read_mount(value: object, where: str) -> Mount:
     body = as_object(value, where)
 
     def options(kind: str) -> tuple[Json, str]:
-        place = f"{where}.{kind}Options"
-        return as_object(body.get(f"{kind}Options"), place), place
+        field_path = f"{where}.{kind}Options"
+        return as_object(body.get(f"{kind}Options"), field_path), field_path
 
     mount = Mount(**read(Mount, body, _MOUNT, where))
     (bind, in_bind), (volume, in_volume), (tmpfs, in_tmpfs) = map(options, ("Bind", "Volume", "Tmpfs"))
     binding = read(Mount, bind, _BIND, in_bind)
-    flags = (how for how, name in _READ_ONLY.items() if as_bool(bind.get(name), f"{in_bind}.{name}"))
+    flags = (mode for mode, name in _READ_ONLY.items() if as_bool(bind.get(name), f"{in_bind}.{name}"))
     mount = replace(
         mount,
         **binding | ({} if mount.type == "bind" else {"bind_create_host_path": True}),

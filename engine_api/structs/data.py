@@ -43,8 +43,8 @@ def volume(obj: Volume, mountpoint: str = "", copies: Sequence[Copy] = ()) -> St
     status: dict[str, object] = {"Node": obj.node_id} if obj.node_id else {}
     if obj.started_from:
         status["StartedFromCopyOf"] = moment(obj.started_from)
-    if trouble := obj.copy_trouble or obj.trouble:
-        status["Trouble"] = trouble
+    if problem := obj.copy_trouble or obj.trouble:
+        status["Trouble"] = problem
     if obj.backups.at:
         status["BackedUpAt"] = moment(obj.backups.at)
     if obj.backups.trouble:

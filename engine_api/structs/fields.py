@@ -108,12 +108,12 @@ def read(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]
     missing from `body` gets its empty value, or its default choice. Raises Invalid."""
     hints, found = _hints(cls), dict[str, Any]()
     for attribute, name in table:
-        hint, place = hints[attribute], f"{where}{where and '.'}{name}"
+        hint, field_path = hints[attribute], f"{where}{where and '.'}{name}"
         if typing.get_origin(hint) is typing.Literal:
             default: Any = next(each.default for each in dataclasses.fields(cls) if each.name == attribute)
-            found[attribute] = as_choice(body.get(name), place, typing.get_args(hint), default)
+            found[attribute] = as_choice(body.get(name), field_path, typing.get_args(hint), default)
         else:
-            found[attribute] = parse(hint, attribute, body.get(name), place)
+            found[attribute] = parse(hint, attribute, body.get(name), field_path)
     return found
 
 
@@ -231,7 +231,11 @@ def as_each(value: object, where: str, reader: Callable[[object, str], T]) -> tu
 def as_structs(cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
     """Parse a JSON list of objects into dataclasses, using a table of (attribute, JSON name) pairs that covers all
     their fields."""
-    return as_each(value, where, lambda item, place: cls(**read(cls, as_object(item, place), table, place)))
+    return as_each(
+        value,
+        where,
+        lambda item, field_path: cls(**read(cls, as_object(item, field_path), table, field_path)),
+    )
 
 
 _TYPE_NAMES: Mapping[type, str] = {

@@ -119,10 +119,10 @@ def _pools(obj: Network) -> Sequence[IpamPool]:
         return (
             obj.spec.ipam
         )  # as dockerd does: Terraform replaces a network that shows a gateway it did not ask for
-    asked = obj.spec.ipam + (IpamPool(),) * len(obj.pools)
+    requested_pools = obj.spec.ipam + (IpamPool(),) * len(obj.pools)
     return [
-        replace(wish, subnet=pool.subnet, gateway=pool.gateway or wish.gateway)
-        for pool, wish in zip(obj.pools, asked, strict=False)
+        replace(requested, subnet=pool.subnet, gateway=pool.gateway or requested.gateway)
+        for pool, requested in zip(obj.pools, requested_pools, strict=False)
     ]
 
 

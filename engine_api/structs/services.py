@@ -111,12 +111,14 @@ def _read_mode(value: object, where: str) -> ServiceMode:
     if kinds == ["ReplicatedJob"]:
         job = as_object(body["ReplicatedJob"], f"{where}.ReplicatedJob")
         concurrent = job.get("MaxConcurrent")
-        most = 1 if concurrent is None else as_int(concurrent, f"{where}.ReplicatedJob.MaxConcurrent")
+        max_concurrent = (
+            1 if concurrent is None else as_int(concurrent, f"{where}.ReplicatedJob.MaxConcurrent")
+        )
         total = job.get("TotalCompletions")
         return ServiceMode(
             kind="replicated-job",
-            max_concurrent=most,
-            total_completions=most
+            max_concurrent=max_concurrent,
+            total_completions=max_concurrent
             if total is None
             else as_int(total, f"{where}.ReplicatedJob.TotalCompletions"),
         )
@@ -225,9 +227,9 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
         defaults=defaults,
         restart="RestartPolicy" in _stored_request(spec),
     )
-    beside: dict[str, Any] = {}
+    top_level: dict[str, Any] = {}
     if "Networks" in _stored_request(spec) and "Networks" in task:
-        beside = {"Networks": task["Networks"]}
+        top_level = {"Networks": task["Networks"]}
         task = Struct(
             {name: value for name, value in task.items() if name != "Networks"}, task.zero, task.go_type
         )
@@ -242,7 +244,7 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
         {
             "UpdateConfig": _update(spec.update, defaults and "job" not in spec.mode.kind),
             "RollbackConfig": _update(spec.rollback, defaults and "job" not in spec.mode.kind),
-            **beside,
+            **top_level,
             "EndpointSpec": _endpoint_spec(spec.endpoint),
             **written(spec, _SERVICE_EXTRA),
         },
@@ -276,17 +278,17 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
         )
     old = base or ServiceSpec()
     task = read_task_spec(spec.get("TaskTemplate"), old.task, "TaskTemplate")
-    beside = not task.networks and bool(spec.get("Networks"))
-    if beside:
+    top_level = not task.networks and bool(spec.get("Networks"))
+    if top_level:
         task = attached(task, read_attachments(spec["Networks"], old.task.networks, "Networks"))
-    task, asked = _read_image(task, old)
-    asked = {**asked, **(_TOP_LEVEL_NETWORKS if beside else {})}
+    task, stored = _read_image(task, old)
+    stored = {**stored, **(_TOP_LEVEL_NETWORKS if top_level else {})}
     mode = _read_mode(spec.get("Mode"), "Mode")
     policy = as_object(
         as_object(spec.get("TaskTemplate"), "TaskTemplate").get("RestartPolicy"), "RestartPolicy"
     )
     if policy.get("Condition") and task.restart == RestartPolicy():
-        asked["RestartPolicy"] = "usual"
+        stored["RestartPolicy"] = "usual"
     if mode.kind.endswith("-job") and not policy.get("Condition"):
         # A job without a restart condition restarts only on failure, so that a completed task is not run again.
         task = replace(task, restart=replace(task.restart, condition="on-failure"))
@@ -299,7 +301,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
         update=_read_update(spec.get("UpdateConfig"), old.update, "UpdateConfig"),
         rollback=_read_update(spec.get("RollbackConfig"), old.rollback, "RollbackConfig"),
         endpoint=_read_endpoint(spec.get("EndpointSpec"), old.endpoint, "EndpointSpec"),
-        asked=json.dumps(asked, separators=(",", ":")) if asked else "",
+        asked=json.dumps(stored, separators=(",", ":")) if stored else "",
         **read_extras(ServiceSpec, spec, _SERVICE_EXTRA, "Service"),
     )
 

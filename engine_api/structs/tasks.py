@@ -94,12 +94,12 @@ _TASK_EXTRA = (("runtime", "OCIRuntime"),)
 
 
 def generic_json(resources: Sequence[GenericResource]) -> list[Struct]:
-    def one(item: GenericResource) -> Struct:
+    def to_json(item: GenericResource) -> Struct:
         kind, value = ("Named", item.string_value) if item.string_value else ("Discrete", item.value)
         inner = go_struct(f"*swarm.{kind}GenericResource", {}, {"Kind": item.kind, "Value": value})
         return go_struct("swarm.GenericResource", {f"{kind}ResourceSpec": inner})
 
-    return [one(item) for item in resources]
+    return [to_json(item) for item in resources]
 
 
 def _read_generic(value: object, where: str) -> GenericResource:
@@ -162,8 +162,8 @@ def _read_requirements(value: object, base: ResourceRequirements, where: str) ->
 def _restart(policy: RestartPolicy, defaults: bool, explicit: bool) -> Struct | None:
     if not (defaults or explicit) and policy == RestartPolicy():
         return None
-    whole = replace(policy, delay=5.0) if defaults and policy.delay is None else policy
-    shown = {name: value for name, value in written(whole, _RESTART).items() if value is not None}
+    effective = replace(policy, delay=5.0) if defaults and policy.delay is None else policy
+    shown = {name: value for name, value in written(effective, _RESTART).items() if value is not None}
     struct = go_struct("*swarm.RestartPolicy", shown, written(policy, _RESTART_EXTRA))
     return keep_pointers(struct, {"MaxDelay": policy.max_delay})
 
@@ -205,9 +205,9 @@ def platform_json(platform: Platform) -> Struct:
 
 
 def _read_preference(value: object, where: str) -> SpreadPreference:
-    place = f"{where}.Spread"
-    descriptor = as_object(as_object(value, place).get("Spread"), place).get("SpreadDescriptor")
-    return SpreadPreference(spread_descriptor=as_text(descriptor, f"{place}.SpreadDescriptor"))
+    field_path = f"{where}.Spread"
+    descriptor = as_object(as_object(value, field_path).get("Spread"), field_path).get("SpreadDescriptor")
+    return SpreadPreference(spread_descriptor=as_text(descriptor, f"{field_path}.SpreadDescriptor"))
 
 
 def _read_placement(value: object, base: Placement, where: str) -> Placement:
@@ -222,24 +222,28 @@ def _read_placement(value: object, base: Placement, where: str) -> Placement:
     )
 
 
-def _attachment(wish: NetworkAttachmentSpec) -> Struct:
-    return go_struct("swarm.NetworkAttachmentConfig", {}, written(wish, (*_ATTACHMENT, *_ATTACHMENT_EXTRA)))
+def _attachment(attachment: NetworkAttachmentSpec) -> Struct:
+    return go_struct(
+        "swarm.NetworkAttachmentConfig", {}, written(attachment, (*_ATTACHMENT, *_ATTACHMENT_EXTRA))
+    )
 
 
 def read_attachments(
     value: object, base: Sequence[NetworkAttachmentSpec], where: str
 ) -> tuple[NetworkAttachmentSpec, ...]:
-    before = {wish.target: wish for wish in base}
+    before = {attachment.target: attachment for attachment in base}
 
-    def one(item: object, place: str) -> NetworkAttachmentSpec:
-        body = as_object(item, place)
-        wish = read(NetworkAttachmentSpec, body, _ATTACHMENT, place)
-        if not wish["target"]:
-            raise Invalid(f"{place}.Target is missing: specify the network")
-        extra = read_extras(NetworkAttachmentSpec, body, _ATTACHMENT_EXTRA, place)
-        return replace(before.get(wish["target"], NetworkAttachmentSpec(**wish)), **wish, **extra)
+    def read_one(item: object, field_path: str) -> NetworkAttachmentSpec:
+        body = as_object(item, field_path)
+        attachment = read(NetworkAttachmentSpec, body, _ATTACHMENT, field_path)
+        if not attachment["target"]:
+            raise Invalid(f"{field_path}.Target is missing: specify the network")
+        extra = read_extras(NetworkAttachmentSpec, body, _ATTACHMENT_EXTRA, field_path)
+        return replace(
+            before.get(attachment["target"], NetworkAttachmentSpec(**attachment)), **attachment, **extra
+        )
 
-    return as_each(value, where, one)
+    return as_each(value, where, read_one)
 
 
 def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) -> Struct:
@@ -256,7 +260,7 @@ def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) 
             "Resources": _requirements(spec.resources, defaults),
             "RestartPolicy": _restart(spec.restart, defaults, restart),
             "Placement": _placement(spec.placement, defaults),
-            "Networks": [_attachment(wish) for wish in attachments(spec)],
+            "Networks": [_attachment(attachment) for attachment in attachments(spec)],
             "LogDriver": driver_json(spec.log_driver),
             **written(spec, _TASK_EXTRA),
         },

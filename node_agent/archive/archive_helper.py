@@ -90,9 +90,9 @@ _COPY = 1 | 0x8000 | os.O_CLOEXEC
 _OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
 
 
-def enter(place: Mapping[str, Any]) -> None:
+def enter(view: Mapping[str, Any]) -> None:
     """Change this process's root to the container's, set up its mounts, and clear the module search path."""
-    mounts: Sequence[tuple[str, str, bool]] = place.get("mounts") or ()
+    mounts: Sequence[tuple[str, str, bool]] = view.get("mounts") or ()
     libc = ctypes.CDLL(None, use_errno=True)
     if mounts:
         _checked(libc.unshare(_CLONE_NEWNS), "/")
@@ -100,7 +100,7 @@ def enter(place: Mapping[str, Any]) -> None:
     trees = [
         _checked(libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(each[0]), _COPY), each[0]) for each in mounts
     ]
-    os.chroot(place["root"])
+    os.chroot(view["root"])
     os.chdir("/")
     for tree, (_, target, read_only) in zip(trees, mounts, strict=True):
         _create_mount_point(target, directory=stat.S_ISDIR(os.fstat(tree).st_mode))
@@ -227,7 +227,7 @@ def _remove_existing(member: tarfile.TarInfo, path: str, any_kind: bool) -> None
         was, replacement = ("directory", "non-directory") if directory else ("non-directory", "directory")
         raise HelperError("Invalid", f'cannot overwrite {was} "{old}" with a {replacement}')
     if directory:
-        if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
+        if any(os.path.ismount(directory) for directory, _, _ in os.walk(old)):
             raise HelperError(
                 "Invalid", f'cannot overwrite directory "{old}": it is or contains a mount point'
             )
@@ -266,43 +266,45 @@ def processes() -> list[list[str]]:
 
 
 def _process(pid: int, ticks: int, booted: int) -> list[str]:
-    place = Path(f"/proc/{pid}")
-    name, _, rest = (place / "stat").read_text(errors="replace").rpartition(") ")
+    directory = Path(f"/proc/{pid}")
+    name, _, rest = (directory / "stat").read_text(errors="replace").rpartition(") ")
     fields = rest.split()
-    command = (place / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
+    command = (directory / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
     used = (int(fields[11]) + int(fields[12])) // ticks
-    began = time.strftime("%H:%M", time.localtime(booted + int(fields[19]) / ticks))
-    spent = f"{used // 3600:02}:{used // 60 % 60:02}:{used % 60:02}"
+    start_time = time.strftime("%H:%M", time.localtime(booted + int(fields[19]) / ticks))
+    cpu_time = f"{used // 3600:02}:{used // 60 % 60:02}:{used % 60:02}"
     return [
-        str(place.stat().st_uid),
+        str(directory.stat().st_uid),
         str(pid),
         fields[1],
         "0",
-        began,
+        start_time,
         "?",
-        spent,
+        cpu_time,
         command or f"[{name.partition('(')[2]}]",
     ]
 
 
 def main(arguments: Sequence[str]) -> int:
-    place, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
+    view, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
     try:
-        enter(place)
+        enter(view)
         if verb == "stat":
             sys.stdout.write(json.dumps(describe(path)))
         elif verb == "read":
-            read(path, sys.stdout.buffer, rooted="mounts" in place)  # an export has no mounts
+            read(path, sys.stdout.buffer, rooted="mounts" in view)  # an export has no mounts
         elif verb == "write":
-            how = arguments[3:]
-            handed = "handed-over" in how
-            owner = next((word.removeprefix("owner=") for word in how if word.startswith("owner=")), "")
+            options = arguments[3:]
+            handed = "handed-over" in options
+            owner = next(
+                (option.removeprefix("owner=") for option in options if option.startswith("owner=")), ""
+            )
             with (
                 receive_archive(socket.socket(fileno=0))
                 if handed
                 else nullcontext(sys.stdin.buffer) as source
             ):
-                write(path, source, keep="keep" in how, any_kind="any-kind" in how, owner=owner)
+                write(path, source, keep="keep" in options, any_kind="any-kind" in options, owner=owner)
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0

@@ -75,18 +75,18 @@ class ContainerFiles:
         self._storage = storage
 
     @asynccontextmanager
-    async def files(self, asked: Target) -> AsyncGenerator[RootPaths]:
+    async def files(self, reference: Target) -> AsyncGenerator[RootPaths]:
         """Make a container's file system accessible for the duration of the block.
 
         Raises NotFound unless the container is running on this node or is a standalone container.
         """
-        container = asked.container
-        task = self._worker.run_of(container.layer) if container is not None else asked.task
+        container = reference.container
+        task = self._worker.run_of(container.layer) if container is not None else reference.task
         if task:
             yield self._running_paths(task)
         elif container is not None:
-            async with self._stopped_paths(container) as place:
-                yield place
+            async with self._stopped_paths(container) as paths:
+                yield paths
 
     def _running_paths(self, task: str) -> RootPaths:
         supervisor = self._worker.started(task)
@@ -107,18 +107,18 @@ class ContainerFiles:
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)
-        lasting = tuple(each for each in spec.mounts if each.type in ("bind", "volume"))
-        bare = replace(spec, mounts=lasting, secrets=(), configs=(), ipc_mode="")
+        persistent = tuple(each for each in spec.mounts if each.type in ("bind", "volume"))
+        bare = replace(spec, mounts=persistent, secrets=(), configs=(), ipc_mode="")
         task = replace(container, spec=replace(container.spec, container=bare))
         try:
-            root, made = await self._storage.prepare(task, image, lower, {}, {}, {})
+            root, binds = await self._storage.prepare(task, image, lower, {}, {}, {})
             yield RootPaths(
                 root=root,
                 layered=root,
                 upper=self._paths.task_state(container.layer) / "upper",
                 image_id=image.id,
                 mounted={DOCKERENV, *KERNELS, *(each.target for each in spec.mounts)},
-                mounts=made,
+                mounts=binds,
             )
         finally:
             await self._storage.release(container.id, keep_layer=True)

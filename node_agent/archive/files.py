@@ -32,28 +32,28 @@ _SOCKET = re.compile(r"[0-9a-f]{16}\.files")
 class Files:
     """File operations on this node's containers."""
 
-    def __init__(self, reach: ContainerFiles, engine_socket: Path | None = None) -> None:
+    def __init__(self, container_files: ContainerFiles, engine_socket: Path | None = None) -> None:
         """Create the file operations.
 
         `engine_socket` is the path at which a manager on this node serves the Engine API.
         """
-        self._container_files = reach
+        self._container_files = container_files
         self._engine_socket = engine_socket
 
     async def stat(self, target: Target, path: str) -> Any:
         """Return Docker's ContainerPathStat for a path. Raises NotFound."""
-        async with self._container_files.files(target) as place:
-            if place.mounts:
-                return await _run_helper(_view_with_mounts(place), "stat", path)
-            return await asyncio.to_thread(_stat_directly, place.root, archive_helper.absolute(path))
+        async with self._container_files.files(target) as paths:
+            if paths.mounts:
+                return await _run_helper(_view_with_mounts(paths), "stat", path)
+            return await asyncio.to_thread(_stat_directly, paths.root, archive_helper.absolute(path))
 
     async def processes(self, target: Target) -> Any:
         """Return a row for each process; see `archive_helper.processes`. Raises Conflict if the container is not
         running."""
-        async with self._container_files.files(target) as place:
-            if not place.task:
+        async with self._container_files.files(target) as paths:
+            if not paths.task:
                 raise Conflict("the container is not running")
-            return await _run_helper(_view_with_mounts(place), "ps")
+            return await _run_helper(_view_with_mounts(paths), "ps")
 
     async def read(self, target: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
         """Yield a tar archive of a container's file or directory in chunks.
@@ -61,9 +61,9 @@ class Files:
         With `bare`, the container's mounts are left out. Raises NotFound or Invalid.
         """
         async with (
-            self._container_files.files(target) as place,
+            self._container_files.files(target) as paths,
             _helper_process(
-                _view_without_mounts(place) if bare else _view_with_mounts(place), "read", path
+                _view_without_mounts(paths) if bare else _view_with_mounts(paths), "read", path
             ) as process,
         ):
             assert process.stdout is not None, "stdout is a pipe"
@@ -75,10 +75,10 @@ class Files:
         """Archive a container's file or directory like `read`, but have the helper process write directly to
         the transfer socket `name`.
         """
-        async with self._container_files.files(target) as place:
+        async with self._container_files.files(target) as paths:
             with self._connect(name) as connection:
                 reading = _helper_process(
-                    _view_without_mounts(place) if bare else _view_with_mounts(place),
+                    _view_without_mounts(paths) if bare else _view_with_mounts(paths),
                     "read",
                     path,
                     output=connection,
@@ -88,15 +88,15 @@ class Files:
                     await _wait_for_helper(process)
 
     async def write_from(
-        self, name: str, target: Target, path: str, *, how: Sequence[str], owner: str = ""
+        self, name: str, target: Target, path: str, *, options: Sequence[str], owner: str = ""
     ) -> None:
         """Extract an archive into a container like `write`, but have the helper process read directly from
         the transfer socket `name`.
         """
-        async with self._container_files.files(target) as place:
-            arguments = ("write", path, *how, *_owner(place, owner), "handed-over")
+        async with self._container_files.files(target) as paths:
+            arguments = ("write", path, *options, *_owner(paths, owner), "handed-over")
             with self._connect(name) as connection:
-                async with _helper_process(_view_with_mounts(place), *arguments, input=connection) as process:
+                async with _helper_process(_view_with_mounts(paths), *arguments, input=connection) as process:
                     connection.close()
                     await _wait_for_helper(process)
 
@@ -117,16 +117,24 @@ class Files:
         return connection
 
     async def write(
-        self, target: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str], owner: str = ""
+        self,
+        target: Target,
+        path: str,
+        pieces: AsyncIterator[bytes],
+        *,
+        options: Sequence[str],
+        owner: str = "",
     ) -> None:
         """Extract a tar archive into a directory of a container.
 
-        `how` holds the options of `archive_helper`'s `write` command, and `owner` is the container user who
+        `options` holds the options of `archive_helper`'s `write` command, and `owner` is the container user who
         will own the files. Raises NotFound or Invalid.
         """
         async with (
-            self._container_files.files(target) as place,
-            _helper_process(_view_with_mounts(place), "write", path, *how, *_owner(place, owner)) as process,
+            self._container_files.files(target) as paths,
+            _helper_process(
+                _view_with_mounts(paths), "write", path, *options, *_owner(paths, owner)
+            ) as process,
         ):
             assert process.stdin is not None, "stdin is a pipe"
             try:
@@ -139,13 +147,13 @@ class Files:
             await _wait_for_helper(process)
 
 
-def _owner(place: RootPaths, name: str) -> Sequence[str]:
+def _owner(paths: RootPaths, name: str) -> Sequence[str]:
     """Return the `owner=UID:GID` argument for the helper process, or no argument if no container user is
     named. Raises Invalid.
     """
     if not name:
         return ()
-    user = users.in_root(str(place.root), name)
+    user = users.in_root(str(paths.root), name)
     return (f"owner={user.uid}:{user.gid}",)
 
 
@@ -160,19 +168,19 @@ def _stat_directly(root: Path, path: str) -> Any:
         raise named(refused.name, str(refused)) from None
 
 
-def _view_with_mounts(place: RootPaths) -> dict[str, Any]:
+def _view_with_mounts(paths: RootPaths) -> dict[str, Any]:
     """Return the helper's PLACE argument for the file system as the container's processes see it."""
-    mounts = [(each.source, each.target, "ro" in each.options) for each in place.mounts]
-    return {"root": str(place.root), "mounts": mounts}
+    mounts = [(each.source, each.target, "ro" in each.options) for each in paths.mounts]
+    return {"root": str(paths.root), "mounts": mounts}
 
 
-def _view_without_mounts(place: RootPaths) -> dict[str, Any]:
+def _view_without_mounts(paths: RootPaths) -> dict[str, Any]:
     """Return the helper's PLACE argument for the file system without the container's mounts."""
-    return {"root": str(place.layered)}
+    return {"root": str(paths.layered)}
 
 
-async def _run_helper(place: dict[str, Any], *arguments: str) -> Any:
-    async with _helper_process(place, *arguments) as process:
+async def _run_helper(view: dict[str, Any], *arguments: str) -> Any:
+    async with _helper_process(view, *arguments) as process:
         assert process.stdout is not None, "stdout is a pipe"
         output = await process.stdout.read()
         await _wait_for_helper(process)
@@ -181,14 +189,14 @@ async def _run_helper(place: dict[str, Any], *arguments: str) -> Any:
 
 @asynccontextmanager
 async def _helper_process(
-    place: dict[str, Any],
+    view: dict[str, Any],
     *arguments: str,
     input: int | socket.socket = asyncio.subprocess.PIPE,
     output: int | socket.socket = asyncio.subprocess.PIPE,
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
     packages = str(Path(archive_helper.__file__).resolve().parents[2])
     async with spawn(
-        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *arguments),
+        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(view), *arguments),
         stdin=input if isinstance(input, int) else input.fileno(),
         stdout=output if isinstance(output, int) else output.fileno(),
     ) as process:

@@ -43,8 +43,8 @@ def receive_archive(connection: socket.socket) -> Generator[Any]:
 class _PrefixedReader(io.RawIOBase):
     """Reads from a connection whose first bytes were already read by another process."""
 
-    def __init__(self, begun: bytes, connection: socket.socket) -> None:
-        self._prefix = io.BytesIO(begun)
+    def __init__(self, prefix: bytes, connection: socket.socket) -> None:
+        self._prefix = io.BytesIO(prefix)
         self._connection = connection
 
     def readable(self) -> bool:
@@ -113,9 +113,9 @@ class ForwardOnlyReader(io.BufferedReader):
     def tell(self) -> int:
         return self._position
 
-    def seek(self, place: int, whence: int = os.SEEK_SET, /) -> int:
-        if whence != os.SEEK_SET or place < self._position:
+    def seek(self, position: int, whence: int = os.SEEK_SET, /) -> int:
+        if whence != os.SEEK_SET or position < self._position:
             raise tarfile.StreamError("seeking backwards is not allowed")
-        while place > self._position and self.read(min(place - self._position, CHUNK_SIZE)):
+        while position > self._position and self.read(min(position - self._position, CHUNK_SIZE)):
             pass
         return self._position

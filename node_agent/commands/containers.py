@@ -117,14 +117,16 @@ class ContainerCommands:
         return {}
 
     async def _write(self, request: ask.WriteFiles, exchange: Exchange) -> ask.Nothing:
-        how = [word for word, enabled in (("keep", request.keep), ("any-kind", request.any_kind)) if enabled]
+        options = [
+            option for option, enabled in (("keep", request.keep), ("any-kind", request.any_kind)) if enabled
+        ]
         if request.socket:
             await self._files.write_from(
-                request.socket, target(request), request.path, how=how, owner=request.owner
+                request.socket, target(request), request.path, options=options, owner=request.owner
             )
         else:
             await self._files.write(
-                target(request), request.path, exchange.received(), how=how, owner=request.owner
+                target(request), request.path, exchange.received(), options=options, owner=request.owner
             )
         return {}
 

@@ -14,15 +14,15 @@ from pyswarm.errors import Unavailable
 DEPTH = 4
 """Maximum number of data chunks queued for the caller."""
 
-RequestT = TypeVar("Ask", bound=NodeRequest[Any])
+RequestT = TypeVar("RequestT", bound=NodeRequest[Any])
 
 
 class Exchange:
     """Sends progress and data to a command's caller, and receives the command's input data."""
 
-    def __init__(self, first: NodeCommand, more: AsyncIterator[NodeCommand]) -> None:
+    def __init__(self, first: NodeCommand, rest: AsyncIterator[NodeCommand]) -> None:
         self._first = first
-        self._more = more
+        self._more = rest
         self._replies: asyncio.Queue[NodeReply | None] = asyncio.Queue()
         self._reply_slots = asyncio.Semaphore(DEPTH)
 

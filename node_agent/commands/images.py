@@ -81,47 +81,49 @@ class ImageCommands:
 
     # ------------------------------------------------------------------------------ inspecting
 
-    async def _list(self, asked: ask.ListImages, exchange: Exchange) -> list[ask.Struct]:
-        return [_summary(image) for image in await self._images.list(all_images=asked.all, users=asked.users)]
+    async def _list(self, request: ask.ListImages, exchange: Exchange) -> list[ask.Struct]:
+        return [
+            _summary(image) for image in await self._images.list(all_images=request.all, users=request.users)
+        ]
 
-    async def _inspect(self, asked: ask.InspectImage, exchange: Exchange) -> ask.Struct:
-        return dict(await self._images.inspect(asked.name))
+    async def _inspect(self, request: ask.InspectImage, exchange: Exchange) -> ask.Struct:
+        return dict(await self._images.inspect(request.name))
 
-    async def _history(self, asked: ask.ImageHistory, exchange: Exchange) -> list[ask.Struct]:
-        return list(await self._images.history(asked.name))
+    async def _history(self, request: ask.ImageHistory, exchange: Exchange) -> list[ask.Struct]:
+        return list(await self._images.history(request.name))
 
     # ------------------------------------------------------------------------------ registries
 
-    async def _pull(self, asked: ask.PullImage, exchange: Exchange) -> ask.Pulled:
+    async def _pull(self, request: ask.PullImage, exchange: Exchange) -> ask.Pulled:
         pulled = await self._images.pull(
-            asked.reference,
-            auth=asked.auth,
+            request.reference,
+            auth=request.auth,
             progress=exchange.progress,
-            platform=asked.platform,
-            bars=asked.bars,
+            platform=request.platform,
+            bars=request.bars,
         )
         return {"id": pulled.id, "digest": pulled.digest, "newer": pulled.newer}
 
-    async def _push(self, asked: ask.PushImage, exchange: Exchange) -> ask.Pushed:
+    async def _push(self, request: ask.PushImage, exchange: Exchange) -> ask.Pushed:
         digest = await self._images.push(
-            asked.reference, auth=asked.auth, progress=exchange.progress, bars=asked.bars
+            request.reference, auth=request.auth, progress=exchange.progress, bars=request.bars
         )
         return {"digest": digest, "size": self._images.manifest_size(digest)}
 
-    async def _ensure(self, asked: ask.EnsureImage, exchange: Exchange) -> ask.Identified:
-        return {"id": (await self._images.ensure(asked.reference, asked.policy, asked.auth)).id}
+    async def _ensure(self, request: ask.EnsureImage, exchange: Exchange) -> ask.Identified:
+        return {"id": (await self._images.ensure(request.reference, request.policy, request.auth)).id}
 
-    async def _resolve(self, asked: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
-        reference = asked.reference
-        if asked.built:
+    async def _resolve(self, request: ask.ResolveImage, exchange: Exchange) -> ask.Resolved:
+        reference = request.reference
+        if request.built:
             found = self._images.built_here(reference)
             if found is None:
                 raise NotFound(f"no image {reference} was built on this node")
             pin, created = Pin(found[0]), found[1]
         else:
-            pin, created = await self._images.pin(reference, asked.auth), 0.0
+            pin, created = await self._images.pin(reference, request.auth), 0.0
         pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
-        platforms = list(await self._images.platforms(pinned, asked.auth))
+        platforms = list(await self._images.platforms(pinned, request.auth))
         return {
             "pinned": pinned,
             "digest": pin.digest,
@@ -130,64 +132,66 @@ class ImageCommands:
             "warning": pin.warning,
         }
 
-    async def _describe(self, asked: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
-        return await self._images.described(asked.reference, asked.auth)
+    async def _describe(self, request: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
+        return await self._images.described(request.reference, request.auth)
 
-    async def _tags(self, asked: ask.ListTags, exchange: Exchange) -> list[str]:
-        return list(await self._images.tags(asked.repository, asked.auth))
+    async def _tags(self, request: ask.ListTags, exchange: Exchange) -> list[str]:
+        return list(await self._images.tags(request.repository, request.auth))
 
-    async def _search(self, asked: ask.SearchImages, exchange: Exchange) -> list[ask.Struct]:
-        return list(await self._images.search(asked.term, asked.limit or 25, asked.auth))
+    async def _search(self, request: ask.SearchImages, exchange: Exchange) -> list[ask.Struct]:
+        return list(await self._images.search(request.term, request.limit or 25, request.auth))
 
-    async def _login(self, asked: ask.CheckLogin, exchange: Exchange) -> ask.Nothing:
-        await self._images.check_login(asked.server, asked.username, asked.password, asked.identity_token)
+    async def _login(self, request: ask.CheckLogin, exchange: Exchange) -> ask.Nothing:
+        await self._images.check_login(
+            request.server, request.username, request.password, request.identity_token
+        )
         return {}
 
     # ------------------------------------------------------------------------------ changing
 
-    async def _tag(self, asked: ask.TagImage, exchange: Exchange) -> ask.Nothing:
-        await self._images.tag(asked.source, asked.target)
+    async def _tag(self, request: ask.TagImage, exchange: Exchange) -> ask.Nothing:
+        await self._images.tag(request.source, request.target)
         return {}
 
-    async def _remove(self, asked: ask.RemoveImages, exchange: Exchange) -> list[dict[str, str]]:
+    async def _remove(self, request: ask.RemoveImages, exchange: Exchange) -> list[dict[str, str]]:
         await self._release()
         rows: list[dict[str, str]] = []
-        for reference in asked.references:
+        for reference in request.references:
             for line in await self._images.remove(
-                reference, force=asked.force, parents=not asked.keep_parents
+                reference, force=request.force, parents=not request.keep_parents
             ):
-                word, _, what = line.partition(": ")
-                rows.append({word: what})
+                action, _, subject = line.partition(": ")
+                rows.append({action: subject})
         return rows
 
-    async def _prune(self, asked: ask.PruneImages, exchange: Exchange) -> ask.Pruned:
+    async def _prune(self, request: ask.PruneImages, exchange: Exchange) -> ask.Pruned:
         deleted, freed = await self._images.prune(
-            all_images=asked.all or asked.steps == "all",
-            keep=[*self._in_use(), *asked.keep],
-            before=asked.before,
-            labels=asked.labels,
-            without=asked.without,
-            steps=bool(asked.steps),
+            all_images=request.all or request.steps == "all",
+            keep=[*self._in_use(), *request.keep],
+            before=request.before,
+            labels=request.labels,
+            without=request.without,
+            steps=bool(request.steps),
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 
-    async def _build(self, asked: ask.BuildImage, exchange: Exchange) -> ask.Identified:
-        kind, _, task = asked.network.partition(":")
+    async def _build(self, request: ask.BuildImage, exchange: Exchange) -> ask.Identified:
+        kind, _, task = request.network.partition(":")
         if kind == "container":
             if not task.isalnum() or not self._netns(task).exists():
                 raise NotFound(
                     f"build.network: task {task} is not on this node, or has no network namespace of its own"
                 )
-            asked = replace(asked, network=f"ns:{self._netns(task)}")
-        if asked.context != "-":
-            return {"id": await self._images.build(asked, exchange.progress)}
-        if asked.mirror:
+            request = replace(request, network=f"ns:{self._netns(task)}")
+        if request.context != "-":
+            return {"id": await self._images.build(request, exchange.progress)}
+        if request.mirror:
             async with self._images.mirrors.updated(
-                asked.mirror, exchange.send, exchange.messages()
+                request.mirror, exchange.send, exchange.messages()
             ) as files:
                 return {
                     "id": await self._images.build(
-                        _with_context_root(asked, files.root), exchange.progress, files=files
+                        _with_context_root(request, files.root), exchange.progress, files=files
                     )
                 }
         async with self._temporary_directory("context-") as work:
@@ -199,57 +203,57 @@ class ImageCommands:
                 (context / PACKED).rename(work / PACKED)
             return {
                 "id": await self._images.build(
-                    _with_context_root(asked, work), exchange.progress, own_context=True
+                    _with_context_root(request, work), exchange.progress, own_context=True
                 )
             }
 
     # ------------------------------------------------------------------------------ archives
 
-    async def _copy(self, asked: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
-        async with aclosing(self._images.export(asked.reference, frozenset(asked.have))) as copy:
+    async def _copy(self, request: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
+        async with aclosing(self._images.export(request.reference, frozenset(request.have))) as copy:
             async for name, data in copy:
                 await exchange.send(data, name)
         return {}
 
-    async def _send(self, asked: ask.SendImage, exchange: Exchange) -> ask.Nothing:
-        if asked.arriving:
-            await self._images.arrival(asked.reference)
-        have = frozenset(asked.have)
-        large = self._images.export_size(asked.reference, have) >= MIN_DIRECT_SIZE
-        if large and asked.token and asked.at and self._direct is not None:
-            connection = await self._direct.connect(Target(node=asked.to, at=asked.at), asked.token)
+    async def _send(self, request: ask.SendImage, exchange: Exchange) -> ask.Nothing:
+        if request.arriving:
+            await self._images.arrival(request.reference)
+        have = frozenset(request.have)
+        large = self._images.export_size(request.reference, have) >= MIN_DIRECT_SIZE
+        if large and request.token and request.at and self._direct is not None:
+            connection = await self._direct.connect(Target(node=request.to, at=request.at), request.token)
             if connection is not None:
                 with connection:
-                    exchange.progress(f"sending to {asked.at}")
-                    async with aclosing(self._images.export(asked.reference, have)) as copy:
+                    exchange.progress(f"sending to {request.at}")
+                    async with aclosing(self._images.export(request.reference, have)) as copy:
                         await self._direct.send(connection, copy)
                 return {}
-        return await self._copy(ask.CopyImage(reference=asked.reference, have=asked.have), exchange)
+        return await self._copy(ask.CopyImage(reference=request.reference, have=request.have), exchange)
 
-    async def _save(self, asked: ask.SaveImages, exchange: Exchange) -> ask.Nothing:
+    async def _save(self, request: ask.SaveImages, exchange: Exchange) -> ask.Nothing:
         async with self._temporary_directory("save-") as work:
-            await self._images.save(asked.references, work / "images.tar")
+            await self._images.save(request.references, work / "images.tar")
             with (work / "images.tar").open("rb") as file:
                 while data := await asyncio.to_thread(file.read, CHUNK):
                     await exchange.send(data)
         return {}
 
-    async def _load(self, asked: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
+    async def _load(self, request: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
         async with self._temporary_directory("load-") as work:
             await exchange.save(work / "images.tar")
-            return {"loaded": list(await self._images.load(work / "images.tar", asked.platforms))}
+            return {"loaded": list(await self._images.load(work / "images.tar", request.platforms))}
 
-    async def _import(self, asked: ask.ImportImage, exchange: Exchange) -> ask.Identified:
+    async def _import(self, request: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with self._temporary_directory("import-") as work:
-            if asked.source == "-":
+            if request.source == "-":
                 await exchange.save(work / "files.tar")
             else:
-                await asyncio.to_thread(_download, asked.source, work / "files.tar", self._images.access)
+                await asyncio.to_thread(_download, request.source, work / "files.tar", self._images.access)
             metadata = ImageMetadata(
-                name=asked.name,
-                comment=asked.message or f"Imported from {asked.source}",
-                instructions=asked.changes,
-                platform=asked.platform,
+                name=request.name,
+                comment=request.message or f"Imported from {request.source}",
+                instructions=request.changes,
+                platform=request.platform,
             )
             return {"id": await self._images.take(work / "files.tar", metadata)}
 
@@ -264,13 +268,13 @@ class ImageCommands:
             await asyncio.to_thread(shutil.rmtree, work, True)
 
 
-def _with_context_root(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
+def _with_context_root(request: ask.BuildImage, root: Path) -> ask.BuildImage:
     """Return the build request with its context paths pointing into `root`, where the client's upload was unpacked."""
-    further = {
-        name: str(root / place) if place.startswith(f"{PACKED}/") else place
-        for name, place in asked.additional_contexts.items()
+    extra_contexts = {
+        name: str(root / location) if location.startswith(f"{PACKED}/") else location
+        for name, location in request.additional_contexts.items()
     }
-    return replace(asked, context=str(root / MAIN), additional_contexts=further)
+    return replace(request, context=str(root / MAIN), additional_contexts=extra_contexts)
 
 
 def _summary(image: ImageSummary) -> dict[str, Any]:

@@ -29,7 +29,7 @@ class MachineCommands:
 
     async def _disk_use(self, request: ask.DiskUse, exchange: Exchange) -> dict[str, ask.Struct]:
         images = await self._images.list()
-        taken = self._images.disk_use()
+        image_usage = self._images.disk_use()
         volumes = await asyncio.to_thread(self._storage.uses.list)
         sizes = await asyncio.to_thread(lambda: [self._storage.uses.size(v.volume.name) for v in volumes])
         layers = (await asyncio.to_thread(self._storage.layers)).values()
@@ -39,8 +39,9 @@ class MachineCommands:
             "images": {
                 "total": len(images),
                 "active": sum(1 for image in images if image.containers),
-                "size": taken,
-                "reclaimable": taken - self._images.disk_use({each.id for each in images if each.containers}),
+                "size": image_usage,
+                "reclaimable": image_usage
+                - self._images.disk_use({each.id for each in images if each.containers}),
             },
             "volumes": {
                 "total": len(volumes),

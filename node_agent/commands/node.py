@@ -55,7 +55,7 @@ class NodeCommands:
             )
         peers = [Peer(each["number"], each["address"]) for each in request.peers]
         found = await self._network.probe(request.number, peers, request.seconds)
-        return {str(number): asdict(answers) for number, answers in found.items()}
+        return {str(number): asdict(result) for number, result in found.items()}
 
     async def _change(self, request: ask.ChangeSettings, exchange: Exchange) -> Mapping[str, Any]:
         return await self._settings.change(request.changes)
@@ -75,5 +75,5 @@ class NodeCommands:
         return {}
 
     async def _confirm_upgrade(self, request: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:
-        self._upgrades.confirm(good=request.good, text=request.text)
+        self._upgrades.confirm(healthy=request.good, text=request.text)
         return {}

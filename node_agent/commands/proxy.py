@@ -23,29 +23,29 @@ class ProxyCommands:
     def handlers(self) -> Handlers:
         return on(ask.ReadAccessLog, self._read)
 
-    async def _read(self, asked: ask.ReadAccessLog, exchange: Exchange) -> int:
-        if asked.follow_from < 0:
-            lines, offset = await asyncio.to_thread(self._history, asked)
+    async def _read(self, request: ask.ReadAccessLog, exchange: Exchange) -> int:
+        if request.follow_from < 0:
+            lines, offset = await asyncio.to_thread(self._history, request)
             await _send(exchange, lines)
             return offset
-        offset = asked.follow_from
+        offset = request.follow_from
         while True:
-            lines, offset = await asyncio.to_thread(self._new_lines, asked, offset)
+            lines, offset = await asyncio.to_thread(self._new_lines, request, offset)
             await _send(exchange, lines)
             await asyncio.sleep(FOLLOW_PERIOD)
 
-    def _history(self, asked: ask.ReadAccessLog) -> tuple[list[bytes], int]:
+    def _history(self, request: ask.ReadAccessLog) -> tuple[list[bytes], int]:
         older, current = _whole_lines(self._log.with_suffix(".log.1"), 0), _whole_lines(self._log, 0)
-        lines = _matching((older + current).splitlines(), asked.routes, asked.since)
-        return list(deque(lines, asked.tail if asked.tail >= 0 else None)), len(current)
+        lines = _matching((older + current).splitlines(), request.routes, request.since)
+        return list(deque(lines, request.tail if request.tail >= 0 else None)), len(current)
 
-    def _new_lines(self, asked: ask.ReadAccessLog, offset: int) -> tuple[list[bytes], int]:
+    def _new_lines(self, request: ask.ReadAccessLog, offset: int) -> tuple[list[bytes], int]:
         """Return the lines after `offset`, and the next offset. A log shorter than `offset` has been rotated."""
         older = b""
         if not self._log.exists() or self._log.stat().st_size < offset:
             older, offset = _whole_lines(self._log.with_suffix(".log.1"), offset) if offset else b"", 0
         current = _whole_lines(self._log, offset)
-        return list(_matching((older + current).splitlines(), asked.routes, 0)), offset + len(current)
+        return list(_matching((older + current).splitlines(), request.routes, 0)), offset + len(current)
 
 
 def _whole_lines(path: Path, offset: int) -> bytes:

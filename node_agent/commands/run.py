@@ -15,20 +15,20 @@ from pyswarm.errors import Invalid, PyswarmError
 class Commands:
     """All commands that a node supports."""
 
-    def __init__(self, *rooms: Handlers) -> None:
+    def __init__(self, *tables: Handlers) -> None:
         self._handlers = {
-            request.verb: (request, handler) for room in rooms for request, handler in room.items()
+            request.verb: (request, handler) for table in tables for request, handler in table.items()
         }
 
-    async def run(self, command: NodeCommand, more: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
+    async def run(self, command: NodeCommand, rest: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
         """Run a node command, and yield its progress and data as they are produced, then its result or error.
 
-        `more` is the command's input stream.
+        `rest` is the command's input stream.
         """
-        exchange = Exchange(command, more)
+        exchange = Exchange(command, rest)
         try:
-            asked, handler = self._request(command)
-            async with run_concurrently(handler(asked, exchange)) as (work,):
+            request, handler = self._request(command)
+            async with run_concurrently(handler(request, exchange)) as (work,):
                 async for reply in exchange.replies(work):
                     yield reply
                 yield NodeReply(kind="result", text=json.dumps(work.result()))

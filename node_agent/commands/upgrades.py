@@ -83,7 +83,7 @@ class Upgrades:
         except (installing.Failure, packing.Unpackable) as error:
             raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
 
-    def start(self, names: Sequence[str], patience: float) -> None:
+    def start(self, names: Sequence[str], timeout: float) -> None:
         """Handle `node.upgrade`: start the installer, and return once it runs independently. It will stop this
         agent."""
         if (
@@ -95,7 +95,7 @@ class Upgrades:
             state=self._config.state_dir,
             run=self._config.run_dir,
             packages=tuple(self._packages(names)),
-            patience=patience,
+            patience=timeout,
         )
         prepare(self._directory, job)
         systemd = self._config.service_manager == "systemd"
@@ -108,10 +108,10 @@ class Upgrades:
         while installing.read(self._directory).phase == "none" and time.monotonic() < end:
             time.sleep(0.05)
 
-    def confirm(self, *, good: bool, text: str) -> None:
+    def confirm(self, *, healthy: bool, text: str) -> None:
         """Handle `node.judge`: tell the installer whether to keep the new version or roll back."""
         if installing.read(self._directory).phase == "trying":
-            (self._directory / ("good" if good else "bad")).write_text(text)
+            (self._directory / ("good" if healthy else "bad")).write_text(text)
 
     def _installer_is_running(self) -> bool:
         """Return whether an installer is running."""

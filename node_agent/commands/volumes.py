@@ -75,10 +75,10 @@ class VolumeCommands:
     async def _copies(self, request: ask.VolumeCopies, exchange: Exchange) -> list[ask.Struct]:
         found = [use.volume for use in await asyncio.to_thread(self._storage.uses.list)]
         if request.names:
-            meant = [each.name for each in found if each.name in request.names]
+            selected = [each.name for each in found if each.name in request.names]
         else:
-            meant = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
-        rows = await self._storage.copies.rows(meant)
+            selected = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
+        rows = await self._storage.copies.rows(selected)
         writing = {id for id, task in self._tasks().items() if running(task)}
         return [{**row, "Open": row["WriterId"] in writing} for row in rows]
 
@@ -130,7 +130,7 @@ class VolumeCommands:
         return {}
 
     async def _snapshot(self, request: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
-        hooks = {name: _freeze_hooks(still) for name, still in request.hooks.items()}
+        hooks = {name: _freeze_hooks(freeze) for name, freeze in request.hooks.items()}
         async with self._storage.moves.snapshot(
             request.number, request.since, hooks, blocks=request.blocks
         ) as frozen:
@@ -143,13 +143,13 @@ class VolumeCommands:
         return await self._storage.moves.settle_group(request.labels, request.copied)
 
     async def _send(self, request: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
-        still = None if request.still is None else _freeze_hooks(request.still)
+        freeze = None if request.still is None else _freeze_hooks(request.still)
         to = Target(node=request.to, at=request.at) if request.at else None
         sent = self._storage.moves.send(
             request.name,
             request.number,
             request.since,
-            still,
+            freeze,
             to=to,
             blocks=request.blocks,
             staged=request.staged,
@@ -191,8 +191,8 @@ class VolumeCommands:
     async def _save(self, request: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
         moves = self._storage.moves
         hooks = {
-            name: _freeze_hooks(still)
-            for name, still in {request.name: request.still, **request.others}.items()
+            name: _freeze_hooks(freeze)
+            for name, freeze in {request.name: request.still, **request.others}.items()
         }
         archives = moves.backups.archive({name: moves.data(name) for name in hooks}, moves.hold(hooks))
         async with aclosing(archives) as pieces:
@@ -250,8 +250,8 @@ class VolumeCommands:
         return {"series": await self._storage.moves.restore(repository, request.snapshot, request.number)}
 
 
-def _freeze_hooks(still: ask.Still) -> FreezeHooks:
-    return FreezeHooks(before=still.get("before", ()), after=still.get("after", ()))
+def _freeze_hooks(freeze: ask.Still) -> FreezeHooks:
+    return FreezeHooks(before=freeze.get("before", ()), after=freeze.get("after", ()))
 
 
 def _volume(use: VolumeUse) -> dict[str, Any]:

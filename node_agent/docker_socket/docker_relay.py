@@ -64,27 +64,27 @@ class DockerRelay:
     async def _accept_all(self, listening: socket.socket, group: int | None) -> None:
         """Accept and relay connections. Cancelling closes all of them."""
         loop = asyncio.get_running_loop()
-        async with asyncio.TaskGroup() as talks:
+        async with asyncio.TaskGroup() as connections:
             while True:
                 connection, _ = await loop.sock_accept(listening)
                 if lets_in(connection, group):
                     reader, writer = await asyncio.open_unix_connection(sock=connection)
-                    talks.create_task(self._relay(reader, writer, calling_task(connection)))
+                    connections.create_task(self._relay(reader, writer, calling_task(connection)))
                 else:
                     connection.close()
 
     async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task_id: str) -> None:
         """Relay one connection. If it cannot reach the managers, respond with an error in the Engine API's format."""
-        begun = False
+        response_started = False
         try:
-            async with contextlib.aclosing(self._dial(_read_chunks(reader), task_id)) as answers:
-                async for data in answers:
-                    begun = True
+            async with contextlib.aclosing(self._dial(_read_chunks(reader), task_id)) as responses:
+                async for data in responses:
+                    response_started = True
                     writer.write(data)
                     await writer.drain()
         except PyswarmError as error:
             log.info("a container's connection to the Docker socket was closed: %s", error)
-            if not begun:
+            if not response_started:
                 writer.write(_error_response(str(error)))
         except OSError:
             pass  # the container closed the connection

@@ -16,14 +16,14 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
 
     `now` is this machine's time.
     """
-    ways = [facts.ConnectionTest(**each) for each in request.ways]
-    found = checks.findings(facts.gather(config, now, request.now, ways, resolving=True))
-    return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]
+    connections = [facts.ConnectionTest(**each) for each in request.ways]
+    found = checks.findings(facts.gather(config, now, request.now, connections, resolving=True))
+    return [{each.name: getattr(finding, each.name) for each in own_fields(finding)} for finding in found]
 
 
 def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:
     """Return the connections to test for these managers, each given as `HOST:PORT`."""
-    places = (each.rpartition(":") for each in managers)
+    addresses = (each.rpartition(":") for each in managers)
     return tuple(
-        Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in places
+        Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in addresses
     )

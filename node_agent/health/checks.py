@@ -67,16 +67,16 @@ def kernel(facts: MachineState) -> Iterator[Finding]:
 
 
 def cgroups(facts: MachineState) -> Iterator[Finding]:
-    lacking = [name for name in CONTROLLERS if name not in facts.controllers]
-    if lacking:
+    missing = [name for name in CONTROLLERS if name not in facts.controllers]
+    if missing:
         yield Finding(
             check="cgroups",
             text=(
-                f"no cgroup controller for {', '.join(lacking)}: containers' limits on these resources "
+                f"no cgroup controller for {', '.join(missing)}: containers' limits on these resources "
                 "cannot be enforced"
             ),
             remedy="add cgroup_enable=memory to the kernel's command line, and reboot"
-            if "memory" in lacking
+            if "memory" in missing
             else "configure the init system, or this machine's host, to delegate these cgroup controllers",
         )
 
@@ -91,10 +91,10 @@ def packages(facts: MachineState) -> Iterator[Finding]:
             severe=True,
         )
     for program, version in facts.programs.items():
-        for fixed, why in faults(program, _numbers(version)) if version else ():
+        for fixed, reason in faults(program, _numbers(version)) if version else ():
             yield Finding(
                 check="packages",
-                text=f"{program} {version} has a known bug: {why}",
+                text=f"{program} {version} has a known bug: {reason}",
                 remedy=f"install {program} {'.'.join(map(str, fixed))} or newer",
                 severe=True,
             )
@@ -145,9 +145,9 @@ def _space(disk: Disk) -> Iterator[Finding]:
         )
 
 
-def _below(free: int, size: int, least: tuple[float, int]) -> bool:
-    part, most = least
-    return free < min(part * size, most)
+def _below(free: int, size: int, minimum: tuple[float, int]) -> bool:
+    part, cap = minimum
+    return free < min(part * size, cap)
 
 
 def memory(facts: MachineState) -> Iterator[Finding]:
@@ -261,24 +261,24 @@ def store(facts: MachineState) -> Iterator[Finding]:
 
 
 def connections(facts: MachineState) -> Iterator[Finding]:
-    for way in facts.ways:
-        if way.error:
-            yield _unreachable_finding(way)
+    for connection in facts.ways:
+        if connection.error:
+            yield _unreachable_finding(connection)
 
 
-def _unreachable_finding(way: ConnectionTest) -> Finding:
-    place = f"{way.address}:{way.port}"
-    if way.error == "refused":
+def _unreachable_finding(connection: ConnectionTest) -> Finding:
+    address = f"{connection.address}:{connection.port}"
+    if connection.error == "refused":
         return Finding(
             check="ports",
-            text=f"{way.name} refuses connections to {place} ({way.what})",
-            remedy=f"on {way.name}: run `pyswarm start`, and check whether its firewall rejects the port",
+            text=f"{connection.name} refuses connections to {address} ({connection.what})",
+            remedy=f"on {connection.name}: run `pyswarm start`, and check whether its firewall rejects the port",
         )
     return Finding(
         check="ports",
-        text=f"{way.name} does not answer at {place} ({way.what}): {way.error}",
+        text=f"{connection.name} does not answer at {address} ({connection.what}): {connection.error}",
         remedy=(
-            f"open the port in all firewalls between the two machines; `nft list ruleset` on {way.name} "
+            f"open the port in all firewalls between the two machines; `nft list ruleset` on {connection.name} "
             "shows its rules"
         ),
     )

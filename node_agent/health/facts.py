@@ -92,7 +92,7 @@ def gather(
     seconds if some of them do not answer."""
     nameservers = _nameservers()
     with ThreadPoolExecutor(max_workers=32) as pool:
-        ways = list(pool.map(_test_connection, others))
+        connections = list(pool.map(_test_connection, others))
         programs = dict(zip(PROGRAMS, pool.map(_version, PROGRAMS), strict=True))
     return replace(
         gather_cheap(config, now),
@@ -104,7 +104,7 @@ def gather(
         nameservers=nameservers,
         silent_nameservers=tuple(unresponsive(nameservers)) if resolving else (),
         store=inspect_store(config) if config is not None and config.role == "manager" else Store(),
-        ways=tuple(ways),
+        ways=tuple(connections),
     )
 
 
@@ -114,8 +114,8 @@ def gather_cheap(config: NodeConfig | None, now: float) -> MachineState:
     since = until = 0.0
     if config is not None:
         with contextlib.suppress(PyswarmError):
-            who = pki.identity(config.cert("node.pem"))
-            since, until = who.not_before, who.not_after
+            identity = pki.identity(config.cert("node.pem"))
+            since, until = identity.not_before, identity.not_after
     state = config.state if config is not None else STATE_DIR
     return MachineState(
         now=now,
@@ -129,8 +129,8 @@ def gather_cheap(config: NodeConfig | None, now: float) -> MachineState:
 
 def _disk(path: Path) -> Disk:
     """Return the state of the disk that holds `path`, or would hold it."""
-    place = next(each for each in (path, *path.parents) if each.exists())
-    found = os.statvfs(place)
+    existing = next(each for each in (path, *path.parents) if each.exists())
+    found = os.statvfs(existing)
     return Disk(
         path=str(path),
         size=found.f_blocks * found.f_frsize,
@@ -144,7 +144,7 @@ def _disk(path: Path) -> Disk:
 def meminfo() -> Mapping[str, int]:
     """Return the values of /proc/meminfo, in bytes."""
     lines = (line.split() for line in Path("/proc/meminfo").read_text().splitlines())
-    return {words[0].rstrip(":"): int(words[1]) * 1024 for words in lines}
+    return {fields[0].rstrip(":"): int(fields[1]) * 1024 for fields in lines}
 
 
 def _version(program: str) -> str:
@@ -164,12 +164,12 @@ def _missing_links() -> tuple[str, ...]:
     """
     if os.geteuid() != 0:
         return ()
-    more = {"vxlan": ("id", "1", "dstport", "4789")}
+    extra_arguments = {"vxlan": ("id", "1", "dstport", "4789")}
     return tuple(
         kind
         for kind in LINKS
         if subprocess.run(
-            ["unshare", "--net", "ip", "link", "add", "probe", "type", kind, *more.get(kind, ())],
+            ["unshare", "--net", "ip", "link", "add", "probe", "type", kind, *extra_arguments.get(kind, ())],
             capture_output=True,
             check=False,
         ).returncode
@@ -187,17 +187,19 @@ def _controllers() -> frozenset[str]:
 def _nameservers() -> tuple[str, ...]:
     with contextlib.suppress(OSError):
         lines = Path("/etc/resolv.conf").read_text().splitlines()
-        return tuple(words[1] for words in map(str.split, lines) if words[:1] == ["nameserver"] and words[1:])
+        return tuple(
+            fields[1] for fields in map(str.split, lines) if fields[:1] == ["nameserver"] and fields[1:]
+        )
     return ()
 
 
-def _test_connection(way: ConnectionTest) -> ConnectionTest:
+def _test_connection(connection: ConnectionTest) -> ConnectionTest:
     try:
-        socket.create_connection((way.address, way.port), CONNECT_TIMEOUT).close()
+        socket.create_connection((connection.address, connection.port), CONNECT_TIMEOUT).close()
     except ConnectionRefusedError:
-        return replace(way, error="refused")
+        return replace(connection, error="refused")
     except TimeoutError:
-        return replace(way, error=f"no answer in {CONNECT_TIMEOUT:.0f} s")
+        return replace(connection, error=f"no answer in {CONNECT_TIMEOUT:.0f} s")
     except OSError as error:
-        return replace(way, error=error.strerror or str(error))
-    return way
+        return replace(connection, error=error.strerror or str(error))
+    return connection

@@ -24,11 +24,11 @@ def _responds(server: str, port: int) -> bool:
     family = socket.AF_INET6 if ":" in server else socket.AF_INET
     for _ in range(2):
         try:
-            with socket.socket(family, socket.SOCK_DGRAM) as asking:
-                asking.settimeout(QUERY_TIMEOUT / 2)
-                asking.connect((server, port))
-                asking.send(_QUESTION)
-                if asking.recv(512)[:2] == _QUESTION[:2]:
+            with socket.socket(family, socket.SOCK_DGRAM) as sock:
+                sock.settimeout(QUERY_TIMEOUT / 2)
+                sock.connect((server, port))
+                sock.send(_QUESTION)
+                if sock.recv(512)[:2] == _QUESTION[:2]:
                     return True
         except OSError:
             continue

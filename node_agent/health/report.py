@@ -64,13 +64,13 @@ class HealthMonitor:
         if self._clock.monotonic() < self._due:
             return
         now, managers = self._clock.now(), self._config().managers
-        ways = (
+        connections = (
             [facts.ConnectionTest(**each) for each in health.connection_tests(managers)]
             if "ports" in self._suspect_checks
             else ()
         )
         state = await asyncio.to_thread(
-            facts.gather, self._config(), now, now, ways, resolving="dns" in self._suspect_checks
+            facts.gather, self._config(), now, now, connections, resolving="dns" in self._suspect_checks
         )
         self._full_findings = [each for each in checks.findings(state) if each.check not in CHEAP_CHECKS]
         self._suspect_checks = {each.check for each in self._full_findings}

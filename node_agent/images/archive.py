@@ -50,15 +50,15 @@ class Archives:
         referenced by its id has no name in the archive."""
         known: dict[str, Any] = {}
         with self._buildah.scratch("save") as work:
-            made: list[Path] = []
+            written: list[Path] = []
             for number, reference in enumerate(references):
                 image = self._library.get(reference)
-                made.append(work / f"{number}.tar")
+                written.append(work / f"{number}.tar")
                 await self._buildah.run(
-                    "push", image.id, f"docker-archive:{made[-1]}{_name_suffix(image, reference)}"
+                    "push", image.id, f"docker-archive:{written[-1]}{_name_suffix(image, reference)}"
                 )
                 known[image.id] = self._origin_entry(image)
-            archives = {path: await asyncio.to_thread(_index, path) for path in made}
+            archives = {path: await asyncio.to_thread(_index, path) for path in written}
             await asyncio.to_thread(oci_layout.merge, archives, target, {ORIGINS_FILE: known})
 
     def _origin_entry(self, image: StoredImage) -> Mapping[str, Any]:

@@ -57,13 +57,13 @@ class BuildInputs:
     async def _digest(self, contents: Contents, translation: Translation) -> str:
         if contents.stage:
             return await self._stages.image_of(translation, contents.origin)
-        place = (
+        location = (
             self._request.additional_contexts[contents.origin] if contents.origin else self._request.context
         )
-        if listed := await self._stages.files_digest(place, [contents.path]):
+        if listed := await self._stages.files_digest(location, [contents.path]):
             return listed
-        if place.startswith("/"):
-            return await asyncio.to_thread(digest, Path(place), contents.path)
+        if location.startswith("/"):
+            return await asyncio.to_thread(digest, Path(location), contents.path)
         return os.urandom(16).hex()  # a URL may give other files at any time
 
     async def _base(self, wanted: Image) -> BaseImage:
@@ -113,7 +113,7 @@ def digest(context: Path, path: str) -> str:
     have that path, the digest covers the whole context."""
     root = context.resolve()
     top = Path(os.path.realpath(root / path.lstrip("/")))
-    whole = hashlib.sha256()
+    total = hashlib.sha256()
     left = [top if top.is_relative_to(root) and top.exists() else root]
     while left:
         entry = left.pop()
@@ -125,5 +125,5 @@ def digest(context: Path, path: str) -> str:
         elif stat.S_ISREG(mode):
             with entry.open("rb") as file:
                 content = hashlib.file_digest(file, "sha256").hexdigest()
-        whole.update(ascii((str(entry.relative_to(root)), mode, content)).encode())
-    return whole.hexdigest()
+        total.update(ascii((str(entry.relative_to(root)), mode, content)).encode())
+    return total.hexdigest()

@@ -184,17 +184,17 @@ class Builder:
                 domains.append(parse(name).domain)
         return [domain for domain in dict.fromkeys(domains) if insecure(domain, self._insecure)]
 
-    async def commit(self, image_id: str, made: Commit) -> str:
+    async def commit(self, image_id: str, request: Commit) -> str:
         """Create an image from a container's image and its changes, and return the id."""
 
         async def fill(container: str) -> None:
-            await asyncio.to_thread(_copy_layer, made, self._store.written(container))
+            await asyncio.to_thread(_copy_layer, request, self._store.written(container))
 
         return await self._create_from(
-            image_id, fill, made, f"{COMMIT_PREFIX}{made.container}; on sha256:{image_id}; "
+            image_id, fill, request, f"{COMMIT_PREFIX}{request.container}; on sha256:{image_id}; "
         )
 
-    async def take(self, files: Path, made: ImageMetadata) -> str:
+    async def take(self, files: Path, metadata: ImageMetadata) -> str:
         """Create an image from an archive of a root file system (`docker import`), and return the id."""
         empty = not (await asyncio.to_thread(files.stat)).st_size
         if not empty and not await asyncio.to_thread(tarfile.is_tarfile, files):
@@ -206,29 +206,29 @@ class Builder:
             if not empty:
                 await self._buildah.run("add", "--quiet", container, str(files), "/")
 
-        return await self._create_from("scratch", fill, made)
+        return await self._create_from("scratch", fill, metadata)
 
     async def _create_from(
-        self, base: str, fill: Callable[[str], Awaitable[None]], made: ImageMetadata, history: str = ""
+        self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str = ""
     ) -> str:
         """Create an image from `base` and the files that `fill` writes into a container of it. `history` is the comment
         of the new history entry."""
         base, onbuild = await self._without_triggers(base)
-        configured = await self._with_config(base, made.instructions) if made.instructions else ""
+        configured = await self._with_config(base, metadata.instructions) if metadata.instructions else ""
         base, added = await self._without_triggers(configured or base)
         container = f"commit-{RandomIds().new_id()}"
         await self._buildah.run("from", "--pull=never", "--name", container, base)
         try:
             await fill(container)
             options = (
-                ("--author", made.author),
-                ("--comment", made.comment),
+                ("--author", metadata.author),
+                ("--comment", metadata.comment),
                 ("--history-comment", history),
                 *(("--onbuild", trigger) for trigger in (*onbuild, *added)),
-                *zip(("--os", "--arch", "--variant"), made.platform.split("/"), strict=False),
+                *zip(("--os", "--arch", "--variant"), metadata.platform.split("/"), strict=False),
             )
-            if words := [word for pair in options if pair[1] for word in pair]:
-                await self._buildah.run("config", *words, container)
+            if flags := [flag for pair in options if pair[1] for flag in pair]:
+                await self._buildah.run("config", *flags, container)
             image_id = await self._buildah.make_image(
                 "commit", "--format=docker", "--identity-label=false", "--quiet", container
             )
@@ -237,8 +237,8 @@ class Builder:
             if configured:
                 with suppress(Invalid):  # another commit with the same changes is using it
                     await self._buildah.run("rmi", *dict.fromkeys((base, configured)))
-        if made.name:
-            await self._names.give(image_id, parse(made.name).made_name)
+        if metadata.name:
+            await self._names.give(image_id, parse(metadata.name).made_name)
         return image_id
 
     async def _without_triggers(self, base: str) -> tuple[str, Sequence[str]]:
@@ -336,21 +336,21 @@ def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
         yield f"--secret=id={name},src={source}"
 
 
-def _copy_layer(made: Commit, target: Path) -> None:
+def _copy_layer(request: Commit, target: Path) -> None:
     """Copy a container's changes. Source and target are upper directories over the same image, so whiteouts are copied
     like any other file."""
     done = subprocess.run(
-        ["cp", "-a", f"{made.upper}/.", target], capture_output=True, text=True, check=False
+        ["cp", "-a", f"{request.upper}/.", target], capture_output=True, text=True, check=False
     )
     if done.returncode:
         raise Invalid(f"cannot copy the container's changes: {done.stderr.strip()}")
     root = target.resolve()
-    for path in sorted(made.mounted, reverse=True):
-        place = root / path.lstrip("/")
-        if place.parent.resolve() != place.parent:
+    for path in sorted(request.mounted, reverse=True):
+        source = root / path.lstrip("/")
+        if source.parent.resolve() != source.parent:
             continue  # a link leads out of the layer
         with suppress(OSError):
-            if place.is_dir() and not place.is_symlink():
-                place.rmdir()
-            elif place.lstat().st_size == 0:
-                place.unlink()
+            if source.is_dir() and not source.is_symlink():
+                source.rmdir()
+            elif source.lstat().st_size == 0:
+                source.unlink()

@@ -93,7 +93,7 @@ class Cleaner:
         size = self._library.disk_use()
         used = await self._needed(keep)
         old = self._library.clock.now() - _MIN_AGE
-        doomed = [
+        candidates = [
             image
             for image in self._library.store.images()
             if image.id not in used
@@ -102,7 +102,7 @@ class Cleaner:
             and (before is None or image.created < before)
             and self._matches_labels(image, labels, without)
         ]
-        gone = [image.id for image in doomed if await self._try_remove(image)]
+        gone = [image.id for image in candidates if await self._try_remove(image)]
         if not labels:
             await self._mirrors.prune(
                 min(math.inf if all_images else old, math.inf if before is None else before)
@@ -151,7 +151,9 @@ class Cleaner:
                 )
         images = {image.id: image for image in self._library.store.images() if image.id not in used}
         steps = [image for image in images.values() if image.cache and image.created < old]
-        pulled_ids = sorted((when, id) for id, when in last.items() if id in images and when < old)
+        pulled_ids = sorted(
+            (pulled_at, id) for id, pulled_at in last.items() if id in images and pulled_at < old
+        )
         return [*steps, *(images[id] for _, id in pulled_ids)]
 
     def _disk_usage(self) -> float:

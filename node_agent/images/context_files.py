@@ -19,15 +19,15 @@ class ContextFiles:
         self.root = root
         self._listing = listing
 
-    def folder_of(self, place: str) -> str | None:
-        """Return the path `place` relative to the root; None if it is outside the root."""
-        path = Path(os.path.normpath(place))
+    def folder_of(self, location: str) -> str | None:
+        """Return the path `location` relative to the root; None if it is outside the root."""
+        path = Path(os.path.normpath(location))
         return "/".join(path.relative_to(self.root).parts) if path.is_relative_to(self.root) else None
 
-    async def digest(self, place: str, sources: Sequence[str]) -> str:
-        """Return a digest of the files that `sources` match in the context at `place`; "" if that context is outside
+    async def digest(self, location: str, sources: Sequence[str]) -> str:
+        """Return a digest of the files that `sources` match in the context at `location`; "" if that context is outside
         the root."""
-        folder = self.folder_of(place)
+        folder = self.folder_of(location)
         if folder is None:
             return ""
         if self._listing is None:

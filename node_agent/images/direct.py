@@ -77,17 +77,17 @@ class DirectImages:
 
     async def _run_blocking(self, connection: ssl.SSLSocket, work: Callable[[ssl.SSLSocket], T]) -> T:
         """Run blocking work on a connection. Cancelling shuts the connection down, which ends the work."""
-        doing = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
+        future = asyncio.get_running_loop().run_in_executor(self._threads, work, connection)
         try:
-            return await asyncio.shield(doing)
+            return await asyncio.shield(future)
         except (OSError, ValueError) as error:
             raise Unavailable(f"the connection between the nodes was lost: {error}") from None
         finally:
-            if not doing.done():
+            if not future.done():
                 with suppress(OSError):
                     # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
                     socket.socket.shutdown(connection, socket.SHUT_RDWR)
-                await asyncio.gather(doing, return_exceptions=True)
+                await asyncio.gather(future, return_exceptions=True)
 
 
 def _finish(connection: ssl.SSLSocket) -> None:

@@ -116,10 +116,13 @@ class Listing:
                 },
             )
         for each in (*reversed(self._library.store.ancestors(image)), image):
-            its = self._library.store.raw_config(each)
-            at = len(shown) - len(its.get("history") or ())
+            ancestor_config = self._library.store.raw_config(each)
+            at = len(shown) - len(ancestor_config.get("history") or ())
             if 0 <= at < len(shown):
-                known = {"Tags": list(familiar_names(each)) or None, "Comment": str(its.get("comment") or "")}
+                known = {
+                    "Tags": list(familiar_names(each)) or None,
+                    "Comment": str(ancestor_config.get("comment") or ""),
+                }
                 shown[at] = {**shown[at], "Id": f"sha256:{each.id}", **known}
         return shown
 

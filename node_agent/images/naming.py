@@ -35,10 +35,12 @@ class Names:
     async def given(self, *names: str) -> None:
         """Record that a user's command has assigned these names."""
         await self.settle(*names)
-        known = {name: when for name, when in self._times().items() if self._store.named(name) is not None}
-        fresh = self._file.with_suffix(".new")
-        fresh.write_text(json.dumps({**known, **dict.fromkeys(names, self._clock.now())}))
-        fresh.replace(self._file)
+        known = {
+            name: named_at for name, named_at in self._times().items() if self._store.named(name) is not None
+        }
+        temporary = self._file.with_suffix(".new")
+        temporary.write_text(json.dumps({**known, **dict.fromkeys(names, self._clock.now())}))
+        temporary.replace(self._file)
 
     async def settle(self, *names: str) -> None:
         """For each newly assigned name, remove its other form (`localhost/` or `docker.io/`) from the store."""
@@ -60,9 +62,11 @@ class Names:
     async def arrived(self, image_id: str, wanted: Reference, manifest: bytes) -> None:
         """Tag an image that was received from another node, unless the tag is already in use on this node."""
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):
-            made = wanted.made_name
+            local_name = wanted.made_name
             # An image from Docker Hub gets Docker Hub's spelling of the name.
-            await self._tag(image_id, (is_from_registry(manifest) and other_spelling(made)) or made)
+            await self._tag(
+                image_id, (is_from_registry(manifest) and other_spelling(local_name)) or local_name
+            )
 
     async def _tag(self, image_id: str, name: str) -> None:
         image = self._store.named(name)

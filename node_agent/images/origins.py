@@ -39,9 +39,9 @@ class Origins:
         known = {image.id for image in self._store.images()}
         found = {id: digests for id, digests in self._known.get().items() if id in known}
         found[image_id] = {**found.get(image_id, {}), repository: digest}
-        fresh = self._file.with_suffix(".new")
-        fresh.write_text(json.dumps(found))
-        fresh.replace(self._file)
+        temporary = self._file.with_suffix(".new")
+        temporary.write_text(json.dumps(found))
+        temporary.replace(self._file)
         self._known = ParsedFile(self._file, _read)  # the file's timestamp may not have changed
 
 

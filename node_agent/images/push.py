@@ -47,8 +47,8 @@ class Pushes:
             except Invalid as error:
                 raise _not_pushed(wanted, reference, str(error)) from error
         with suppress(PyswarmError):
-            there = parse(f"{wanted.repository}@{digest}")
-            manifest = await asyncio.to_thread(self._library.registry(wanted, credentials).manifest, there)
+            pushed = parse(f"{wanted.repository}@{digest}")
+            manifest = await asyncio.to_thread(self._library.registry(wanted, credentials).manifest, pushed)
             self._library.store.keep(image.id, {digest: manifest.data})
         await self._library.names.give(image.id, f"{wanted.repository}:{wanted.tag}")
         self._library.origins.note(image.id, wanted.repository, digest)
@@ -58,7 +58,7 @@ class Pushes:
 def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
     """Return the error for a failed push. If access was denied, it quotes only the registry's own message."""
     # Later versions of buildah, such as Debian 13's, leave out the registry's error code "unauthorized".
-    if not any(words in reason for words in ("unauthorized", "authentication required", "denied")):
+    if not any(message in reason for message in ("unauthorized", "authentication required", "denied")):
         return Invalid(f"cannot push image {reference}: {reason}")
-    host, words = wanted.domain, reason.rpartition(": ")[2]
-    return PermissionDenied(f"registry {host} refused access: {words} (`pyswarm login {host}`)")
+    host, message = wanted.domain, reason.rpartition(": ")[2]
+    return PermissionDenied(f"registry {host} refused access: {message} (`pyswarm login {host}`)")

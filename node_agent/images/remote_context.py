@@ -58,10 +58,12 @@ def download(url: str, target: Path, access: RegistryAccess) -> None:
     """Save the file behind an HTTP URL. Blocking. Raises Unavailable."""
     try:
         with (
-            urllib.request.build_opener(proxy_handler(access)).open(url, timeout=DOWNLOAD_TIMEOUT) as answer,
+            urllib.request.build_opener(proxy_handler(access)).open(
+                url, timeout=DOWNLOAD_TIMEOUT
+            ) as response,
             target.open("wb") as file,
         ):
-            shutil.copyfileobj(answer, file)
+            shutil.copyfileobj(response, file)
     except (OSError, HTTPException) as error:
         raise Unavailable(f"cannot download {url}: {error}") from error
 

@@ -65,9 +65,9 @@ class StageBuilder:
             self._built[name] = await self._stage(translation, int(name.removeprefix(STAGE)), final=False)
         return self._built.get(name, name)
 
-    async def files_digest(self, place: str, sources: Sequence[str]) -> str:
-        """Return a digest of files in the context at `place`; "" if they may change during the build."""
-        return await self._files.digest(place, sources) if self._files is not None else ""
+    async def files_digest(self, location: str, sources: Sequence[str]) -> str:
+        """Return a digest of files in the context at `location`; "" if they may change during the build."""
+        return await self._files.digest(location, sources) if self._files is not None else ""
 
     async def _stage(self, translation: Translation, number: int, *, final: bool) -> str:
         steps = translation.stages[number]
@@ -97,8 +97,8 @@ class StageBuilder:
         they cannot be determined."""
         request = self._request
         stages = [await self.image_of(translation, name) for name in reads.stages]
-        place = request.additional_contexts[reads.context] if reads.context else request.context
-        files = await self.files_digest(place, reads.files) if reads.files else "none"
+        location = request.additional_contexts[reads.context] if reads.context else request.context
+        files = await self.files_digest(location, reads.files) if reads.files else "none"
         declared = [step.text for step in steps if reads.arguments and step.text.startswith("ARG ")]
         arguments = [(text, translation.arguments.get(text.removeprefix("ARG "))) for text in declared]
         known = files and not reads.remote
@@ -144,13 +144,15 @@ class StageBuilder:
         with self._library.buildah.scratch("writable") as work:
             copy = work / "copy"
 
-            def moved(place: str) -> str:
-                return place if (folder := files.folder_of(place)) is None else str(copy / folder)
+            def moved(location: str) -> str:
+                return location if (folder := files.folder_of(location)) is None else str(copy / folder)
 
             try:
                 await unbroken(asyncio.to_thread(_copy_tree, str(files.root), str(copy)))
-                further = {name: moved(place) for name, place in request.additional_contexts.items()}
-                yield replace(request, context=moved(request.context), additional_contexts=further)
+                extra_contexts = {
+                    name: moved(location) for name, location in request.additional_contexts.items()
+                }
+                yield replace(request, context=moved(request.context), additional_contexts=extra_contexts)
             finally:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 

@@ -31,9 +31,9 @@ class StepCache:
         """Add image ids by their keys, and forget the images that have left the store."""
         kept = {image.id for image in self._store.images()}
         self._known = {key: id for key, id in {**self._index(), **images}.items() if id in kept}
-        fresh = self._file.with_suffix(".new")
-        fresh.write_text(json.dumps(self._known))
-        fresh.replace(self._file)
+        temporary = self._file.with_suffix(".new")
+        temporary.write_text(json.dumps(self._known))
+        temporary.replace(self._file)
 
     def lock(self, key: str) -> asyncio.Lock:
         """Return the lock that keeps concurrent builds from running the same step twice."""

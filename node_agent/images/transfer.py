@@ -83,15 +83,15 @@ class Download:
         return [f"sha256:{name}@{size}" for name, size in self._sizes.items() if len(name) == 64 and size]
 
     async def receive(
-        self, arriving: AsyncIterator[Piece], check: Callable[[Mapping[str, bytes]], None]
+        self, incoming: AsyncIterator[Piece], check: Callable[[Mapping[str, bytes]], None]
     ) -> Mapping[str, bytes]:
         """Write the files of one attempt, and return the manifests by their digests.
 
         `check` is given the manifests before any file is written, and may raise. An unexpected file name raises
         Invalid."""
         proofs: dict[str, bytes] = {}
-        begun: set[str] = set()
-        async for name, data in arriving:
+        started: set[str] = set()
+        async for name, data in incoming:
             found = _FILE.fullmatch(name)
             if found is None:
                 raise Invalid(f"the image transfer contains the unexpected file {name!r}")
@@ -102,13 +102,13 @@ class Download:
                 if len(proofs[name]) > MANIFEST_LIMIT:
                     raise Invalid(f"the image's manifest is too long: the limit is {MANIFEST_LIMIT} bytes")
                 continue
-            if not begun:
+            if not started:
                 check(_by_digest(proofs.values()))
             name = name.partition("@")[0]
-            offset = self._sizes[name] if name in begun else int(found[1] or 0)
+            offset = self._sizes[name] if name in started else int(found[1] or 0)
             if offset > self._sizes.get(name, 0):
                 raise Invalid(f"the image transfer resumes {name} after bytes that have not arrived")
-            begun.add(name)
+            started.add(name)
             await asyncio.to_thread(_write, self._target / name, offset, data)
             self._sizes[name] = offset + len(data)
         return _by_digest(proofs.values())

@@ -72,23 +72,23 @@ class Forwarder:
         mark = self._paths.task_state(task.id) / "forwarded"
         before, resume = _read(mark)
         sent, start = before, resume
-        count, place, joiner = 0, Mark(), LineJoiner()
+        count, position, joiner = 0, Mark(), LineJoiner()
         try:
             async for piece in self._logs.read(task.id, Wanted(follow=True, since=resume.since)):
-                place = place.next(piece.nanos)
-                if place <= resume:
+                position = position.next(piece.nanos)
+                if position <= resume:
                     continue
-                if (message := joiner.add(piece)) and place > before:
+                if (message := joiner.add(piece)) and position > before:
                     await asyncio.to_thread(sink.send, *message)
-                    sent, count = place, count + 1
+                    sent, count = position, count + 1
                 if not joiner.holds_data:
-                    start = place
+                    start = position
                 if count >= _BATCH:
                     count = 0
                     _write(mark, sent, start)
             for message in joiner.finish():
                 await asyncio.to_thread(sink.send, *message)
-            sent = start = max(sent, place)
+            sent = start = max(sent, position)
         finally:
             _write(mark, sent, start)
             sink.close()

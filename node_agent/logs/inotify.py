@@ -89,7 +89,7 @@ class Inotify:
 
     def _dispatch(self, watch: int, mask: int, name: str) -> None:
         if mask & _OVERFLOW:
-            affected = [one for some in self._subscriptions.values() for one in some]
+            affected = [subscription for group in self._subscriptions.values() for subscription in group]
         elif mask & _IGNORED:
             affected = self._subscriptions.pop(watch, [])
         else:
@@ -98,9 +98,9 @@ class Inotify:
             subscription.changed("" if mask & (_OVERFLOW | _IGNORED) else name)
 
 
-def _error(what: str, number: int) -> Exception:
+def _error(operation: str, number: int) -> Exception:
     if number == errno.ENOENT:
-        return FileNotFoundError(number, os.strerror(number), what)
+        return FileNotFoundError(number, os.strerror(number), operation)
     return Unavailable(
-        f"inotify: {what}: {os.strerror(number)}: raise fs.inotify.max_user_instances and max_user_watches"
+        f"inotify: {operation}: {os.strerror(number)}: raise fs.inotify.max_user_instances and max_user_watches"
     )

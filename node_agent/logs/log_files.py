@@ -80,8 +80,8 @@ class Parser:
 
     def parse(self, line: bytes) -> LogLine | None:
         """Parse a line without its newline. Returns None if it is truncated or not in conmon's format."""
-        for moment, stream, data in texts(line):
-            nanos = self._moments.nanos(moment)
+        for timestamp, stream, data in texts(line):
+            nanos = self._moments.nanos(timestamp)
             if nanos is not None:
                 return LogLine(task_id=self.task_id, nanos=nanos, stream=cast("Stream", stream), data=data)
         return None
@@ -239,9 +239,9 @@ class _Files:
             newer = _Files(self.path)
             newer.open()
             newer.start(self._position_in(newer) + 1, 0)
-            none_before = not self.descriptors
+            is_first = not self.descriptors
             self.descriptors += newer.descriptors
-            if none_before or len(self.descriptors) < 2:
+            if is_first or len(self.descriptors) < 2:
                 return
         self.start(1, 0)
 
@@ -467,13 +467,13 @@ def _open(path: Path) -> int | None:
         return None
 
 
-def _shift(path: Path, most: int) -> None:
-    """Rename `log` to `log.1` and so on, and delete the files beyond `most` (counting the current one)."""
+def _shift(path: Path, max_files: int) -> None:
+    """Rename `log` to `log.1` and so on, and delete the files beyond `max_files` (counting the current one)."""
     number = 1
     while _numbered(path, number).exists():
         number += 1
     for older in range(number - 1, 0, -1):
-        if older + 1 >= max(most, 2):
+        if older + 1 >= max(max_files, 2):
             _numbered(path, older).unlink()
         else:
             _numbered(path, older).rename(_numbered(path, older + 1))

@@ -144,12 +144,12 @@ def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> s
     the format of syslog(3). The default format has no host name, which journald would mistake for the tag.
     """
     priority = f"<{facility * 8 + _LEVELS[line.stream]}>"
-    moment = datetime.fromtimestamp(line.nanos / 1e9, UTC)
+    timestamp = datetime.fromtimestamp(line.nanos / 1e9, UTC)
     process = os.getpid()
     if form.startswith("rfc5424"):
-        stamp = moment.isoformat(timespec="microseconds" if form.endswith("micro") else "seconds")
+        stamp = timestamp.isoformat(timespec="microseconds" if form.endswith("micro") else "seconds")
         return f"{priority}1 {stamp} {origin.host} {origin.tag} {process} {origin.tag} - {_text(line)}"
-    stamp = f"{moment:%b} {moment.day:>2} {moment:%H:%M:%S}"
+    stamp = f"{timestamp:%b} {timestamp.day:>2} {timestamp:%H:%M:%S}"
     host = f"{origin.host} " if form == "rfc3164" else ""
     return f"{priority}{stamp} {host}{origin.tag}[{process}]: {_text(line)}"
 
@@ -265,11 +265,11 @@ class _AcknowledgedSink(Sink):
             chunk = base64.b64encode(os.urandom(16))
             # The options are a fourth element of the message's array.
             self._connection.sendall(b"\x94" + message[1:] + _packed_map({"chunk": chunk.decode()}))
-            answer = b""
-            while chunk not in answer:  # the answer is {"ack": chunk}
+            ack = b""
+            while chunk not in ack:  # the answer is {"ack": chunk}
                 more = self._connection.recv(_MAX_ACK)
-                answer += more
-                if not more or len(answer) > _MAX_ACK:
+                ack += more
+                if not more or len(ack) > _MAX_ACK:
                     raise ConnectionError("fluentd did not acknowledge the message")
 
 
@@ -290,8 +290,10 @@ def fluentd_message(
         record |= {"partial_message": "true", "partial_id": part.line_id}
         record |= {"partial_ordinal": str(part.ordinal), "partial_last": str(part.last).lower()}
     seconds, nanos = divmod(line.nanos, 10**9)
-    moment = struct.pack(">BBII", 0xD7, 0, seconds, nanos) if precise else struct.pack(">BI", 0xCE, seconds)
-    return b"\x93" + _packed_string(origin.tag) + moment + _packed_map(record)
+    timestamp = (
+        struct.pack(">BBII", 0xD7, 0, seconds, nanos) if precise else struct.pack(">BI", 0xCE, seconds)
+    )
+    return b"\x93" + _packed_string(origin.tag) + timestamp + _packed_map(record)
 
 
 def _packed_string(text: str) -> bytes:

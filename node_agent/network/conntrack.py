@@ -88,15 +88,15 @@ class Conntrack:
         ports += attr(2, struct.pack("!H", inner.destination_port)) + attr(
             3, struct.pack("!H", inner.source_port)
         )
-        there = _addresses(inner.family, source=inner.destination, destination=inner.source)
-        body = struct.pack("=BBH", inner.family, 0, 0) + attr(_REPLY, there + attr(0x8002, ports))
+        addresses = _addresses(inner.family, source=inner.destination, destination=inner.source)
+        body = struct.pack("=BBH", inner.family, 0, 0) + attr(_REPLY, addresses + attr(0x8002, ports))
         try:
-            answer = self._socket.ask(Message(_GET, 0, body, "look up tracked connection"))
+            response = self._socket.ask(Message(_GET, 0, body, "look up tracked connection"))
         except NetlinkError as exc:
             if exc.code == errno.ENOENT:
                 return None
             raise
-        return _connection(answer)
+        return _connection(response)
 
     def delete(self, connections: Sequence[Connection]) -> None:
         """Delete these entries, so that their next packet is treated as the start of a new connection."""
@@ -126,9 +126,9 @@ def _connection(body: bytes) -> Connection | None:
     source, destination = (3, 4) if family == socket.AF_INET6 else (1, 2)
     parts = dict(attrs(body, 4))
     original, reply = dict(attrs(parts.get(1, b""))), dict(attrs(parts.get(2, b"")))
-    address_of, back = dict(attrs(original.get(1, b""))), dict(attrs(reply.get(1, b"")))
+    address_of, reply_addresses = dict(attrs(original.get(1, b""))), dict(attrs(reply.get(1, b"")))
     ports = dict(attrs(original.get(2, b"")))
-    if not {source, destination} <= address_of.keys() or source not in back or 1 not in ports:
+    if not {source, destination} <= address_of.keys() or source not in reply_addresses or 1 not in ports:
         return None
     return Connection(
         family=family,
@@ -137,7 +137,7 @@ def _connection(body: bytes) -> Connection | None:
         source_port=int.from_bytes(ports.get(2, b"\0\0"), "big"),
         destination=socket.inet_ntop(family, address_of[destination]),
         destination_port=int.from_bytes(ports.get(3, b"\0\0"), "big"),
-        answers_from=socket.inet_ntop(family, back[source]),
+        answers_from=socket.inet_ntop(family, reply_addresses[source]),
         open=_is_open(parts.get(4, b"")),
         tuple_attr=attr(_ORIGINAL, parts[1]),
     )

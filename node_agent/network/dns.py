@@ -136,9 +136,9 @@ def response(query: Query, code: int, records: Sequence[bytes] = (), *, limit: i
     flags = 0x8480 | (query.flags & 0x0100) | code
     opt = struct.pack("!BHHIH", 0, OPT, _UDP_LIMIT, 0, 0) if query.edns else b""
     ends = itertools.accumulate(map(len, records), initial=12 + len(query.question) + len(opt))
-    fitting = sum(end <= limit for end in ends) - 1
-    if fitting < len(records):
-        records, flags = records[: max(fitting, 0)], flags | 0x0200
+    count_that_fits = sum(end <= limit for end in ends) - 1
+    if count_that_fits < len(records):
+        records, flags = records[: max(count_that_fits, 0)], flags | 0x0200
     body = query.question + b"".join(records) + opt
     return _HEADER.pack(query.id, flags, 1, len(records), 0, int(query.edns)) + body
 
@@ -176,17 +176,17 @@ def reverse_address(name: str) -> str | None:
         return None
 
 
-def answer(query: Query, zones: Sequence[Zone], turn: int, limit: int, stack: str = "") -> bytes | None:
+def answer(query: Query, zones: Sequence[Zone], rotation: int, limit: int, stack: str = "") -> bytes | None:
     """Answer a DNS query from the zones of a task's networks. `stack` is the task's stack. Returns None if
     the name is in none of the zones and must be forwarded.
 
-    `turn` rotates the addresses, to spread the load of clients that always use the first one.
+    `rotation` rotates the addresses, to spread the load of clients that always use the first one.
     """
     addresses = lookup(zones, query.name, stack)
     if addresses is not None:
         wanted = [a for a in addresses if query.type in ((AAAA, ANY) if ":" in a else (A, ANY))]
         if len(wanted) > 1:
-            start = turn % len(wanted)
+            start = rotation % len(wanted)
             wanted = wanted[start:] + wanted[:start]
         return response(query, NOERROR, [address_record(a) for a in wanted], limit=limit)
     if query.type in (PTR, ANY) and (address := reverse_address(query.name)):
@@ -344,12 +344,14 @@ class DnsServer:
             query = parse(data)
         except Malformed as exc:
             return exc.reply
-        asked = [linked(zones, client.links, client.stack), *zones] if client.links else zones
-        reply = answer(query, asked, client.rotation, 65535 if tcp else query.limit, client.stack)
+        searched = [linked(zones, client.links, client.stack), *zones] if client.links else zones
+        reply = answer(query, searched, client.rotation, 65535 if tcp else query.limit, client.stack)
         if reply is not None and not tcp and _is_usable_answer(reply):
             count = max(1, _records(reply))
-            turns = (answer(query, asked, turn, 65535, client.stack) or reply for turn in range(count))
-            client.add_to_cache(data[2:], CachedAnswer(zones, tuple(turned[2:] for turned in turns)))
+            rotations = (
+                answer(query, searched, rotation, 65535, client.stack) or reply for rotation in range(count)
+            )
+            client.add_to_cache(data[2:], CachedAnswer(zones, tuple(rotated[2:] for rotated in rotations)))
         if reply is None and not client.upstream:
             return response(query, SERVFAIL)
         return reply
@@ -363,11 +365,11 @@ class DnsServer:
             return response(parse(data), SERVFAIL)
         own = client.upstream != (HOST,)
         servers = client.upstream if own else self._host_upstream()
-        ask = _query_tcp if tcp else _query_udp
+        send_query = _query_tcp if tcp else _query_udp
         netns = client.netns if own else None
         self._forwarding += 1
         try:
-            answer = await _first_answer(servers, lambda server: ask(server, data, netns))
+            answer = await _first_answer(servers, lambda server: send_query(server, data, netns))
         finally:
             self._forwarding -= 1
         return answer or response(parse(data), SERVFAIL)
@@ -412,24 +414,24 @@ class DnsServer:
                 connection.close()
 
 
-async def _first_answer(servers: Iterable[str], ask: _SendQuery) -> bytes:
+async def _first_answer(servers: Iterable[str], send_query: _SendQuery) -> bytes:
     """Return the first usable answer, or b"" if no server responds. The next server is queried when the previous ones
     have failed or are slow, and late answers are still accepted."""
     waiting, questions = list(servers), Background()
-    asked: set[asyncio.Task[bytes]] = set()
+    pending: set[asyncio.Task[bytes]] = set()
     failure = b""
     try:
         async with asyncio.timeout(_FORWARD_TIMEOUT):
-            while waiting or asked:
+            while waiting or pending:
                 if waiting:
-                    asked.add(questions.start(_try_server(waiting.pop(0), ask)))
-                done, asked = await asyncio.wait(
-                    asked, timeout=_NEXT_SERVER if waiting else None, return_when=asyncio.FIRST_COMPLETED
+                    pending.add(questions.start(_try_server(waiting.pop(0), send_query)))
+                done, pending = await asyncio.wait(
+                    pending, timeout=_NEXT_SERVER if waiting else None, return_when=asyncio.FIRST_COMPLETED
                 )
                 answers = [answer for question in done if (answer := question.result())]
-                good = [answer for answer in answers if answer[3] & 0x0F not in _RETRY_CODES]
-                if good:
-                    return good[0]
+                usable = [answer for answer in answers if answer[3] & 0x0F not in _RETRY_CODES]
+                if usable:
+                    return usable[0]
                 failure = next(iter(answers), failure)
     except TimeoutError:
         pass
@@ -438,10 +440,10 @@ async def _first_answer(servers: Iterable[str], ask: _SendQuery) -> bytes:
     return failure
 
 
-async def _try_server(server: str, ask: _SendQuery) -> bytes:
+async def _try_server(server: str, send_query: _SendQuery) -> bytes:
     """Query a server, and return b"" if that fails."""
     try:
-        answer = await ask(server)
+        answer = await send_query(server)
     except (OSError, EOFError, ValueError):
         return b""
     return answer if len(answer) >= _HEADER.size else b""

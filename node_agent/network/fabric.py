@@ -138,12 +138,12 @@ class Fabric:
         self._local = local_plan(self.node)
         load_bridge_filter()
         raise_neighbour_limits()
-        fresh = not namespaces.is_mounted(self._path)
-        enter = namespaces.create if fresh else namespaces.run_in
+        is_new = not namespaces.is_mounted(self._path)
+        enter = namespaces.create if is_new else namespaces.run_in
         self._handles = enter(self._path, _create_handles)
         self._join()
         self._host.forward()
-        if fresh:
+        if is_new:
             self._write_tables(Plans())
             self._make_network(self._local)
 
@@ -251,9 +251,9 @@ class Fabric:
         return self._in_sync and self._state == Plans(networks={"": self._local, **networks}, ports=ports)
 
     def change(
-        self, networks: Mapping[str, NetworkPlan], ports: PortPlan, plugs: Mapping[str, int]
+        self, networks: Mapping[str, NetworkPlan], ports: PortPlan, veths: Mapping[str, int]
     ) -> Mapping[str, str]:
-        """Apply these complete plans to the kernel, changing only what differs. `plugs` maps the tasks' veth ends to
+        """Apply these complete plans to the kernel, changing only what differs. `veths` maps the tasks' veth ends to
         their bridge's index, and is used when the kernel's state has to be read.
 
         Returns the networks that could not be created or changed, with the reason. The next change retries them."""
@@ -268,7 +268,7 @@ class Fabric:
             if exact:
                 failed = self._advance(before, wanted)
             else:
-                failed = self._reconcile(wanted, plugs)[1]
+                failed = self._reconcile(wanted, veths)[1]
                 self._write_tables(wanted)
             self._state = wanted
             self._in_sync = not failed
@@ -289,8 +289,8 @@ class Fabric:
         try:
             return self.tunnel.connect(self._host.route, ends, tunnel_mtu(self.node)), {}
         except PyswarmError as exc:
-            apart = [key for key, plan in encrypted.items() if plan.tunnel_ends.keys() - {self.node.addr}]
-            return False, dict.fromkeys(apart, str(exc))
+            isolated = [key for key, plan in encrypted.items() if plan.tunnel_ends.keys() - {self.node.addr}]
+            return False, dict.fromkeys(isolated, str(exc))
 
     def _advance(self, old: Plans, new: Plans) -> Mapping[str, str]:
         failed: dict[str, str] = {}
@@ -383,14 +383,17 @@ class Fabric:
 
     # ------------------------------------------------------------------------------------------- repair
 
-    def repair(self, plugs: Mapping[str, int]) -> Sequence[str]:
+    def repair(self, veths: Mapping[str, int]) -> Sequence[str]:
         """Read the kernel's state, correct any drift from the last plans, and return what was corrected."""
         with self._lock:
             if self._state is None:
                 return ()
-            found, failed = self._reconcile(self._state, plugs)
+            found, failed = self._reconcile(self._state, veths)
             self._in_sync = not failed
-            fixed = [*found, *(f"network {key} cannot be created: {why}" for key, why in failed.items())]
+            fixed = [
+                *found,
+                *(f"network {key} cannot be created: {reason}" for key, reason in failed.items()),
+            ]
             before = self._list_tables()
             if self._listing is None or before != self._listing:
                 self._write_tables(self._state)
@@ -404,7 +407,7 @@ class Fabric:
         fabric = [*inner.listing(FAMILY_TABLE), *inner.listing(FAMILY_TABLE6)]
         return fabric, self._host.listing()
 
-    def _reconcile(self, wanted: Plans, plugs: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
+    def _reconcile(self, wanted: Plans, veths: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
         """Read the kernel's links, addresses, and neighbour and forwarding entries, and make them match
         `wanted`. Returns what was corrected, and the networks that could not be created, with the reason.
         """
@@ -418,28 +421,28 @@ class Fabric:
         ]
         route.run(link_messages.link_delete(index=index) for index in unplanned)
         fixed = [f"link {links[index].name}" for index in unplanned]
-        made, failed = self._connect(wanted.networks)
-        fixed += ["tunnel to the nodes of encrypted networks"] if made else []
+        created, failed = self._connect(wanted.networks)
+        fixed += ["tunnel to the nodes of encrypted networks"] if created else []
         actual = read_actual(route)
         for network_id, plan in sorted(wanted.networks.items()):
             try:
                 fixed += self._reconcile_network(plan, links, actual)
             except PyswarmError as exc:
                 failed[network_id] = str(exc)
-        fixed += self._reattach_veths(plugs)
+        fixed += self._reattach_veths(veths)
         aliases = [
             cidr for index, cidr in actual.addresses if index == TRANSIT_INDEX and cidr.endswith("/32")
         ]
         route.run(alias_changes(frozenset(aliases), wanted.ports.aliases))
         return fixed, failed
 
-    def _reattach_veths(self, plugs: Mapping[str, int]) -> Sequence[str]:
+    def _reattach_veths(self, veths: Mapping[str, int]) -> Sequence[str]:
         """Reattach tasks' veth ends to their bridges, which is needed after a bridge was recreated."""
         links = self._open_handles.route.links()
         bridges = {link.index for link in links if link.kind == "bridge"}
         fixed: list[str] = []
         for link in links:
-            bridge = plugs.get(link.name, 0)
+            bridge = veths.get(link.name, 0)
             if bridge in bridges and link.master != bridge:
                 self._open_handles.route.run(
                     [*link_messages.enslave(link.index, bridge), link_messages.hairpin(link.name)]
@@ -557,9 +560,9 @@ class Fabric:
         def connect() -> None:
             if any(":" in cidr for link in new.values() for cidr in link.addresses):
                 namespaces.write_sysctls(dict.fromkeys(_NO_IPV6, "0"))
-            staying = {link.name for link in links} - {link.name for link in new.values()}
+            kept = {link.name for link in links} - {link.name for link in new.values()}
             with contextlib.closing(netlink.Socket()) as inner:
-                stray = [link for link in inner.links() if link.kind in MODES and link.name not in staying]
+                stray = [link for link in inner.links() if link.kind in MODES and link.name not in kept]
                 inner.run(link_messages.link_delete(index=link.index) for link in stray)
             with namespaces.opened(namespaces.CURRENT) as descriptor:
                 for position, link in sorted(new.items()):
@@ -585,8 +588,8 @@ class Fabric:
 
         def reopen_if_complete() -> dns.Sockets | None:
             with contextlib.closing(netlink.Socket()) as inner:
-                there = {cidr for _, cidr in inner.addresses()}
-            if not all(a in there for interface in plan.interfaces for a in interface.addresses):
+                present = {cidr for _, cidr in inner.addresses()}
+            if not all(a in present for interface in plan.interfaces for a in interface.addresses):
                 return None
             return dns.open_sockets()
 

@@ -32,13 +32,13 @@ def links_only(plan: NetworkPlan) -> NetworkPlan:
     """Return a network's plan with only its bridge and VXLAN device, without addresses or neighbour and
     forwarding entries.
     """
-    nothing = frozenset[tuple[str, str]]()
+    empty = frozenset[tuple[str, str]]()
     return replace(
         plan,
         addresses=frozenset(),
         routes=frozenset(),
-        neighbours=nothing,
-        forwards=nothing,
+        neighbours=empty,
+        forwards=empty,
         peers=frozenset(),
     )
 

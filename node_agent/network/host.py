@@ -40,11 +40,11 @@ def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
 
 def raise_neighbour_limits(sysctls: Path = SYSCTLS) -> None:
     """Raise the neighbour table limits, never lowering one. They apply to the whole machine, not per namespace."""
-    for family, (name, least) in itertools.product(("ipv4", "ipv6"), reversed(_NEIGHBOURS.items())):
+    for family, (name, minimum) in itertools.product(("ipv4", "ipv6"), reversed(_NEIGHBOURS.items())):
         path = sysctls / family / "neigh" / "default" / name
         with contextlib.suppress(OSError, ValueError):
-            if int(path.read_text()) < least:
-                _write(path, str(least))
+            if int(path.read_text()) < minimum:
+                _write(path, str(minimum))
 
 
 def _write(path: Path, text: str) -> None:
@@ -57,11 +57,11 @@ def lan_kinds() -> Sequence[str]:
     """Return which of macvlan and ipvlan the kernel supports. Each is tested by creating a link without a parent, which
     fails with ENODEV only if the kind is supported."""
     found: list[str] = []
-    with contextlib.closing(netlink.Socket()) as route, Path("/proc/self/ns/net").open() as here:
+    with contextlib.closing(netlink.Socket()) as route, Path("/proc/self/ns/net").open() as own_namespace:
         for kind, modes in MODES.items():
             mode = next(iter(modes.values()))
             try:
-                route.run([lan_link(kind=kind, mode=mode, parent=0, netns=here.fileno())])
+                route.run([lan_link(kind=kind, mode=mode, parent=0, netns=own_namespace.fileno())])
             except netlink.NetlinkError as exc:
                 if exc.code == errno.ENODEV:
                     found.append(kind)

@@ -153,11 +153,11 @@ class HostSide:
         key = "net/ipv6/conf/{}/disable_ipv6"
         namespaces.write_sysctls({key.format(self._link): "0"})
         namespaces.run_in(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))
-        host, there = self._node.host_address6, self._node.fabric_address6
+        host, peer = self._node.host_address6, self._node.fabric_address6
         self.route.run([route_messages.address(index, f"{host}/{TRANSIT6_PREFIX}")])
         inner.run(
             [
-                route_messages.address(TRANSIT_INDEX, f"{there}/{TRANSIT6_PREFIX}"),
+                route_messages.address(TRANSIT_INDEX, f"{peer}/{TRANSIT6_PREFIX}"),
                 route_messages.route("default", gateway=host, index=TRANSIT_INDEX),
             ]
         )

@@ -31,17 +31,19 @@ def _info(kind: str, data: bytes = b"") -> bytes:
     return attr(18, inner)
 
 
-def _new_link(attributes: bytes, *, up: bool, what: str, index: int = 0, create: bool = True) -> Message:
+def _new_link(
+    attributes: bytes, *, up: bool, description: str, index: int = 0, create: bool = True
+) -> Message:
     flags = NLM_F_CREATE | NLM_F_EXCL if create else 0
     state = IFF_UP if up else 0
-    return Message(RTM_NEWLINK, flags, LINK.pack(0, 0, 0, index, state, state) + attributes, what)
+    return Message(RTM_NEWLINK, flags, LINK.pack(0, 0, 0, index, state, state) + attributes, description)
 
 
 def bridge(name: str, *, index: int, mac: str, mtu: int) -> Message:
     """Create a bridge that is up, with STP, forward delay and multicast snooping disabled."""
     data = attr(1, u32(0)) + attr(5, u32(0)) + attr(23, b"\0")
     body = attr(3, name_bytes(name)) + attr(1, mac_bytes(mac)) + attr(4, u32(mtu)) + _info("bridge", data)
-    return _new_link(body, up=True, what=f"add bridge {name}", index=index)
+    return _new_link(body, up=True, description=f"add bridge {name}", index=index)
 
 
 _OUTER_PORTS = 49152, 49152 + 256
@@ -68,29 +70,35 @@ def vxlan(
         + attr(28, u32(netns))
         + _info("vxlan", data)
     )
-    return _new_link(body, up=False, what=f"add vxlan {name} (id {vni}, port {port})", index=index)
+    return _new_link(body, up=False, description=f"add vxlan {name} (id {vni}, port {port})", index=index)
 
 
 def wireguard(name: str) -> Message:
     """Create a WireGuard device, down. Its outer packets use the namespace of the socket that sends this message, even
     after it is moved. Fails with EOPNOTSUPP if the kernel has no WireGuard."""
-    return _new_link(attr(3, name_bytes(name)) + _info("wireguard"), up=False, what=f"add wireguard {name}")
+    return _new_link(
+        attr(3, name_bytes(name)) + _info("wireguard"), up=False, description=f"add wireguard {name}"
+    )
 
 
 def link_move(name: str, netns: int) -> Message:
     """Move a link into a namespace (a descriptor), which sets it down."""
     body = attr(3, name_bytes(name)) + attr(28, u32(netns))
-    return _new_link(body, up=False, what=f"move link {name}", create=False)
+    return _new_link(body, up=False, description=f"move link {name}", create=False)
 
 
 def enslave(index: int, master: int, *, suppress: bool = False) -> Sequence[Message]:
     """Attach a link to a bridge and set it up. With `suppress`, the bridge answers ARP for addresses behind the link,
     and neither learns from it nor floods unknown destinations to it."""
-    messages = [_new_link(attr(10, u32(master)), up=True, what=f"enslave {index}", index=index, create=False)]
+    messages = [
+        _new_link(attr(10, u32(master)), up=True, description=f"enslave {index}", index=index, create=False)
+    ]
     if suppress:
         port = attr(32, b"\1") + attr(8, b"\0") + attr(9, b"\0") + attr(27, b"\0")
         info = attr(18, attr(4, b"bridge") + attr(5, port))
-        messages.append(_new_link(info, up=True, what=f"bridge port {index}", index=index, create=False))
+        messages.append(
+            _new_link(info, up=True, description=f"bridge port {index}", index=index, create=False)
+        )
     return messages
 
 
@@ -113,7 +121,7 @@ def veth(
     body = attr(3, name_bytes(name)) + attr(4, u32(mtu)) + _QUEUES
     if master:
         body += attr(10, u32(master))
-    return _new_link(body + _info("veth", attr(1, other)), up=True, what=f"add veth {name}")
+    return _new_link(body + _info("veth", attr(1, other)), up=True, description=f"add veth {name}")
 
 
 NEW_LAN_LINK = "pyswarm-new-lan"
@@ -131,35 +139,37 @@ def lan_link(*, kind: str, mode: int, parent: int, netns: int, mac: str = "") ->
     body = attr(3, name_bytes(NEW_LAN_LINK)) + attr(5, u32(parent)) + attr(28, u32(netns))
     if mac and kind == "macvlan":
         body += attr(1, mac_bytes(mac))
-    return _new_link(body + _info(kind, data), up=False, what=f"add {kind} link")
+    return _new_link(body + _info(kind, data), up=False, description=f"add {kind} link")
 
 
 def link_rename(index: int, name: str) -> Message:
     """Rename a link that is down."""
-    what = f"rename link {index} to {name}"
-    return _new_link(attr(3, name_bytes(name)), up=False, what=what, index=index, create=False)
+    description = f"rename link {index} to {name}"
+    return _new_link(attr(3, name_bytes(name)), up=False, description=description, index=index, create=False)
 
 
 def hairpin(name: str) -> Message:
     """Enable hairpin mode on a bridge port. A task needs it when its own VIP routes back to it, because br_netfilter
     bridges translated packets."""
     body = attr(3, name_bytes(name)) + attr(18, attr(4, b"bridge") + attr(5, attr(4, b"\1")))
-    return _new_link(body, up=True, what=f"hairpin mode of {name}", create=False)
+    return _new_link(body, up=True, description=f"hairpin mode of {name}", create=False)
 
 
 _QUEUES = attr(31, u32(1)) + attr(32, u32(1))
 
 
 def link_up(index: int) -> Message:
-    return _new_link(b"", up=True, what=f"set link {index} up", index=index, create=False)
+    return _new_link(b"", up=True, description=f"set link {index} up", index=index, create=False)
 
 
 def link_mtu(index: int, mtu: int) -> Message:
-    return _new_link(attr(4, u32(mtu)), up=True, what=f"set MTU of {index}", index=index, create=False)
+    return _new_link(attr(4, u32(mtu)), up=True, description=f"set MTU of {index}", index=index, create=False)
 
 
 def link_mac(index: int, mac: str) -> Message:
-    return _new_link(attr(1, mac_bytes(mac)), up=True, what=f"set MAC of {index}", index=index, create=False)
+    return _new_link(
+        attr(1, mac_bytes(mac)), up=True, description=f"set MAC of {index}", index=index, create=False
+    )
 
 
 def link_delete(*, index: int = 0, name: str = "") -> Message:

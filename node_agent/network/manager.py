@@ -436,8 +436,8 @@ class NetworkManager:
 
     async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, ProbeResult]:
         """Test whether VXLAN packets reach other nodes that probe at the same time. See `network.probe`."""
-        here = self._fabric.probe_endpoint(number)
-        return await asyncio.to_thread(probe, self._directory / "probe", here, peers, seconds)
+        endpoint = self._fabric.probe_endpoint(number)
+        return await asyncio.to_thread(probe, self._directory / "probe", endpoint, peers, seconds)
 
     async def repair(self) -> Sequence[str]:
         """Read the kernel's state, correct drift (links, entries, rules), and return what was corrected. This runs
@@ -457,8 +457,8 @@ class NetworkManager:
                 await asyncio.sleep(_REPAIR_PAUSE)
             try:
                 await self._claim_freed()
-                for what in await self.repair():
-                    _log.warning("corrected drift in the network configuration: %s", what)
+                for repair in await self.repair():
+                    _log.warning("corrected drift in the network configuration: %s", repair)
             except (PyswarmError, OSError) as exc:
                 _log.warning("could not check the network configuration for drift: %s", exc)
 
@@ -580,8 +580,8 @@ class NetworkManager:
         if client is None:
             return
         networks = [each.network_id for each in task.networks]
-        places = interfaces.interface_order(client.networks, networks)
-        if places == client.networks:
+        order = interfaces.interface_order(client.networks, networks)
+        if order == client.networks:
             return
         await self._networks_ready(task)
         record = self._attached.tasks.get(task.id) or AttachedTask()
@@ -590,12 +590,12 @@ class NetworkManager:
             if networks
             else interfaces.TaskPlan(forwards_dns=False)
         )
-        links = interfaces.links(task, wanted, places)
-        gone = [n for n, id in enumerate(client.networks) if id != interfaces.NOWHERE and places[n] != id]
-        new = {n: link for n, link in links.items() if places[n] not in client.networks}
+        links = interfaces.links(task, wanted, order)
+        gone = [n for n, id in enumerate(client.networks) if id != interfaces.NOWHERE and order[n] != id]
+        new = {n: link for n, link in links.items() if order[n] not in client.networks}
         netns = self._paths.netns(task.id)
         await asyncio.to_thread(self._fabric.reconnect, task.id, netns, gone, new, list(links.values()))
-        client.networks, record.places, client.links = places, places, _links(task)
+        client.networks, record.places, client.links = order, order, _links(task)
         client.search = service_names.by_priority(task)
         client.cache.clear()
         client.upstream = dns.upstream(task.spec.container.dns_nameservers, forwards=wanted.forwards_dns)

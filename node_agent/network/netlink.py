@@ -198,27 +198,27 @@ class Socket:
         """Dump all objects of one kind and return the response bodies. The dump is retried if the objects changed while
         it ran, because the kernel may then have skipped some."""
         with self._lock:
-            answers, torn = self._dump_once(kind, body)
+            replies, torn = self._dump_once(kind, body)
             for _ in range(_DUMP_TRIES):
                 if not torn:
                     break
-                answers, torn = self._dump_once(kind, body)
-            return answers
+                replies, torn = self._dump_once(kind, body)
+            return replies
 
     def _dump_once(self, kind: int, body: bytes) -> tuple[list[bytes], bool]:
-        answers: list[bytes] = []
+        replies: list[bytes] = []
         torn = False
         self._socket.send(self._request(kind, _NLM_F_DUMP, body))
         while True:
-            for answer, flags, sequence, payload in messages_in(self._socket.recv(262144)):
+            for reply_kind, flags, sequence, payload in messages_in(self._socket.recv(262144)):
                 if sequence != self._sequence:
                     continue
                 torn = torn or bool(flags & _NLM_F_DUMP_INTR)
-                if answer == _NLMSG_DONE:
-                    return answers, torn
-                if answer == _NLMSG_ERROR:
+                if reply_kind == _NLMSG_DONE:
+                    return replies, torn
+                if reply_kind == _NLMSG_ERROR:
                     raise NetlinkError(_errno(payload), _ext_ack(flags, payload), f"dump {kind}")
-                answers.append(payload)
+                replies.append(payload)
 
     def ask(self, message: Message) -> bytes:
         """Send a message and return the body of its single response."""

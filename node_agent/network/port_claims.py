@@ -61,8 +61,10 @@ class PortClaims:
         holders = _holders(task_id, attached, ingress, tasks)
         try:
             for port in wanted:
-                rivals = holders.get((port.protocol, port.published_port), ()) if port.published_port else ()
-                if holder := next((name for other, name in rivals if _overlap(port, other)), ""):
+                competitors = (
+                    holders.get((port.protocol, port.published_port), ()) if port.published_port else ()
+                )
+                if holder := next((name for other, name in competitors if _overlap(port, other)), ""):
                     raise Conflict(f"port {_text(port)} of this node is in use by {holder}; {_HINT}")
                 try:
                     item = _bind(port)
@@ -89,14 +91,14 @@ class PortClaims:
         self.release(frozenset(keys))
         self._not_held &= keys.keys()
         taken: set[tuple[str, str, int]] = set()
-        somewhere, listeners = {key[1:] for key in self._held}, cache(port_owners.listeners)
+        held_ports, listeners = {key[1:] for key in self._held}, cache(port_owners.listeners)
         self.complete = True
         for key, port in sorted(keys.items()):
-            if key in self._held or ("", *key[1:]) in self._held or (not key[0] and key[1:] in somewhere):
+            if key in self._held or ("", *key[1:]) in self._held or (not key[0] and key[1:] in held_ports):
                 continue
             try:
                 self._held[key] = _keep_or_close(_bind(port))
-                somewhere.add(key[1:])
+                held_ports.add(key[1:])
                 self._not_held.discard(key)
             except (OSError, Invalid) as exc:
                 self._warn_not_held(key, port, exc)
@@ -108,8 +110,8 @@ class PortClaims:
     def _warn_not_held(self, key: tuple[str, str, int], port: PortConfig, exc: OSError | Invalid) -> None:
         """Log once why a published port cannot be reserved. A bind address that belongs to another node is not an
         error."""
-        elsewhere = isinstance(exc, OSError) and exc.errno == errno.EADDRNOTAVAIL
-        if key not in self._not_held and not elsewhere:
+        foreign_address = isinstance(exc, OSError) and exc.errno == errno.EADDRNOTAVAIL
+        if key not in self._not_held and not foreign_address:
             self._not_held.add(key)
             _log.warning("published port %s cannot be reserved on this node: %s", _text(port), exc)
 

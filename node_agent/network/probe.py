@@ -66,23 +66,23 @@ class ProbeResult:
 
 
 def probe(
-    path: Path, here: LocalEndpoint, peers: Sequence[Peer], seconds: float
+    path: Path, local: LocalEndpoint, peers: Sequence[Peer], seconds: float
 ) -> Mapping[int, ProbeResult]:
     """Run the probe and return the results by peer number. `path` holds the temporary namespace. Blocks."""
 
     def opened() -> tuple[netlink.Socket, socket.socket]:
         route = netlink.Socket()
-        talk = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        talk.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DO)
-        return route, talk
+        sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        sock.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _IP_PMTUDISC_DO)
+        return route, sock
 
-    route, talk = namespaces.create(path, opened)
+    route, sock = namespaces.create(path, opened)
     host = netlink.Socket()
     try:
-        with talk:
-            _connect(host, route, path, here, peers)
-            talk.bind((_inner_address(here.number), _PORT))
-            return _exchange_packets(talk, here, peers, seconds)
+        with sock:
+            _connect(host, route, path, local, peers)
+            sock.bind((_inner_address(local.number), _PORT))
+            return _exchange_packets(sock, local, peers, seconds)
     finally:
         route.run([link_messages.link_delete(name="vxprobe")])
         route.close()
@@ -91,26 +91,26 @@ def probe(
 
 
 def _connect(
-    host: netlink.Socket, route: netlink.Socket, path: Path, here: LocalEndpoint, peers: Sequence[Peer]
+    host: netlink.Socket, route: netlink.Socket, path: Path, local: LocalEndpoint, peers: Sequence[Peer]
 ) -> None:
-    bridge, vxlan, mtu = 1 << 20, (1 << 20) + 1, here.mtu - OVERHEAD
+    bridge, vxlan, mtu = 1 << 20, (1 << 20) + 1, local.mtu - OVERHEAD
     with namespaces.opened(path) as descriptor:
         device = link_messages.vxlan(
             "vxprobe",
             index=vxlan,
             vni=VNI,
-            port=here.port,
-            local=here.address,
+            port=local.port,
+            local=local.address,
             mtu=mtu,
             netns=descriptor,
-            mac=_mac(here.number, 1),
+            mac=_mac(local.number, 1),
         )
         host.run([device])
     route.run(
         [
-            link_messages.bridge("brprobe", index=bridge, mac=_mac(here.number), mtu=mtu),
+            link_messages.bridge("brprobe", index=bridge, mac=_mac(local.number), mtu=mtu),
             *link_messages.enslave(vxlan, bridge, suppress=True),
-            route_messages.address(bridge, f"{_inner_address(here.number)}/16"),
+            route_messages.address(bridge, f"{_inner_address(local.number)}/16"),
         ]
     )
     for peer in peers:
@@ -132,45 +132,45 @@ def _mac(number: int, kind: int = 0) -> str:
 
 
 def _exchange_packets(
-    talk: socket.socket, here: LocalEndpoint, peers: Sequence[Peer], seconds: float
+    sock: socket.socket, local: LocalEndpoint, peers: Sequence[Peer], seconds: float
 ) -> Mapping[int, ProbeResult]:
     """Send requests and replies until the time is up."""
     found = {peer.number: ProbeResult() for peer in peers}
-    end, ask = time.monotonic() + seconds, 0.0
-    arriving = select.poll()  # select() cannot take the high descriptors of an agent with many ports
-    arriving.register(talk, select.POLLIN)
+    end, next_send = time.monotonic() + seconds, 0.0
+    poller = select.poll()  # select() cannot take the high descriptors of an agent with many ports
+    poller.register(sock, select.POLLIN)
     while (now := time.monotonic()) < end:
-        if now >= ask:
-            ask = now + _INTERVAL
+        if now >= next_send:
+            next_send = now + _INTERVAL
             for peer in peers:
-                for mtu in _sizes_to_try(here.mtu, found[peer.number]):
-                    head = _HEAD.pack(_REQUEST, mtu == here.mtu, here.number, now)
-                    _send(talk, head.ljust(mtu - OVERHEAD - _HEADERS, b"\0"), peer.number)
-        if not arriving.poll(1000 * max(min(ask, end) - now, 0)):
+                for mtu in _sizes_to_try(local.mtu, found[peer.number]):
+                    head = _HEAD.pack(_REQUEST, mtu == local.mtu, local.number, now)
+                    _send(sock, head.ljust(mtu - OVERHEAD - _HEADERS, b"\0"), peer.number)
+        if not poller.poll(1000 * max(min(next_send, end) - now, 0)):
             continue
-        data = talk.recv(65536)
-        kind, large, number, asked = _HEAD.unpack_from(data)
+        data = sock.recv(65536)
+        kind, large, number, sent_at = _HEAD.unpack_from(data)
         if kind == _REQUEST:
-            _send(talk, _HEAD.pack(_REPLY, large, here.number, asked) + data[_HEAD.size :], number)
+            _send(sock, _HEAD.pack(_REPLY, large, local.number, sent_at) + data[_HEAD.size :], number)
         elif number in found:
-            answers = found[number]
-            delay = time.monotonic() - asked
-            answers.delay = delay if answers.delay < 0 else min(delay, answers.delay)
-            answers.large = answers.large or bool(large)
+            result = found[number]
+            delay = time.monotonic() - sent_at
+            result.delay = delay if result.delay < 0 else min(delay, result.delay)
+            result.large = result.large or bool(large)
             if len(data) > _HEAD.size:
-                answers.mtu = max(answers.mtu, len(data) + OVERHEAD + _HEADERS)
+                result.mtu = max(result.mtu, len(data) + OVERHEAD + _HEADERS)
     return found
 
 
-def _sizes_to_try(link_mtu: int, answers: ProbeResult) -> Sequence[int]:
+def _sizes_to_try(link_mtu: int, result: ProbeResult) -> Sequence[int]:
     """Return the outer packet sizes to try in the next round of the test; 0 stands for the smallest packet."""
-    narrow = answers.delay >= 0 and not answers.large
-    return (0, link_mtu, *(mtu for mtu in _COMMON_MTUS if narrow and answers.mtu < mtu < link_mtu))
+    narrow = result.delay >= 0 and not result.large
+    return (0, link_mtu, *(mtu for mtu in _COMMON_MTUS if narrow and result.mtu < mtu < link_mtu))
 
 
-def _send(talk: socket.socket, data: bytes, number: int) -> None:
+def _send(sock: socket.socket, data: bytes, number: int) -> None:
     """Send a packet. A send error counts as packet loss."""
     try:
-        talk.sendto(data, (_inner_address(number), _PORT))
+        sock.sendto(data, (_inner_address(number), _PORT))
     except OSError:
         return

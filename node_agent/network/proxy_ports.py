@@ -27,7 +27,7 @@ class ProxyPorts:
         if not ports:
             self._path.unlink(missing_ok=True)
         elif ports != self.ports:
-            fresh = self._path.with_suffix(".new")
-            fresh.write_text(json.dumps([(*endpoint, private) for endpoint, private in ports.items()]))
-            fresh.replace(self._path)
+            temporary = self._path.with_suffix(".new")
+            temporary.write_text(json.dumps([(*endpoint, private) for endpoint, private in ports.items()]))
+            temporary.replace(self._path)
         self.ports = ports

@@ -223,35 +223,35 @@ class _Datagrams(asyncio.DatagramProtocol):
 
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
         known = self._clients.get(addr)
-        there = known[0] if known is not None else self._open(addr)
-        self._reset_idle_timer(addr, there)
+        upstream = known[0] if known is not None else self._open(addr)
+        self._reset_idle_timer(addr, upstream)
         with contextlib.suppress(OSError):  # there is no listener: drop the packet, as UDP does
-            there.send(data)
+            upstream.send(data)
 
     def _open(self, client: tuple[str, int]) -> socket.socket:
         if len(self._clients) >= _UDP_CLIENTS:
             self._close_client(next(iter(self._clients)))
-        there = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        there.connect(self._target)
-        self._loop.add_reader(there, self._forward_reply, client, there)
-        return there
+        upstream = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        upstream.connect(self._target)
+        self._loop.add_reader(upstream, self._forward_reply, client, upstream)
+        return upstream
 
-    def _forward_reply(self, client: tuple[str, int], there: socket.socket) -> None:
+    def _forward_reply(self, client: tuple[str, int], upstream: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            self._transport.sendto(there.recv(65536), client)
-            self._reset_idle_timer(client, there)
+            self._transport.sendto(upstream.recv(65536), client)
+            self._reset_idle_timer(client, upstream)
 
-    def _reset_idle_timer(self, client: tuple[str, int], there: socket.socket) -> None:
+    def _reset_idle_timer(self, client: tuple[str, int], upstream: socket.socket) -> None:
         """Restart the client's idle timer."""
         if known := self._clients.pop(client, None):
             known[1].cancel()
-        self._clients[client] = there, self._loop.call_later(_UDP_IDLE, self._close_client, client)
+        self._clients[client] = upstream, self._loop.call_later(_UDP_IDLE, self._close_client, client)
 
     def _close_client(self, client: tuple[str, int]) -> None:
-        there, timer = self._clients.pop(client)
+        upstream, timer = self._clients.pop(client)
         timer.cancel()
-        self._loop.remove_reader(there)
-        there.close()
+        self._loop.remove_reader(upstream)
+        upstream.close()
 
     def connection_lost(self, exc: Exception | None) -> None:
         for client in list(self._clients):

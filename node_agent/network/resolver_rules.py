@@ -29,20 +29,20 @@ def resolver_rules(address: str, port: int) -> tuple[Message, ...]:
         body = table + attr(3, chain) + hook + attr(7, b"filter\0")
         messages.append(_nft_message(_NFT_CHAIN, body, "resolver chain"))
     for protocol, checksum in _PROTOCOLS:
-        for chain, place, old, new in ((b"ask\0", _DESTINATION, 53, port), (b"answer\0", _SOURCE, port, 53)):
-            where = socket.inet_aton(address), place, protocol, checksum
+        for chain, field, old, new in ((b"ask\0", _DESTINATION, 53, port), (b"answer\0", _SOURCE, port, 53)):
+            where = socket.inet_aton(address), field, protocol, checksum
             body = table + attr(2, chain) + _nest(4, _rewrite(*where, old, new))
             messages.append(_nft_message(_NFT_RULE, body, "resolver rule"))
     return tuple(messages)
 
 
 def _rewrite(
-    address: bytes, place: tuple[int, int], protocol: int, checksum: int, old: int, new: int
+    address: bytes, field: tuple[int, int], protocol: int, checksum: int, old: int, new: int
 ) -> bytes:
     """Return the expressions that match the address, protocol and old port, and then set the new port."""
-    load_address = attr(1, _be32(1)) + attr(2, _be32(1)) + attr(3, _be32(place[0])) + attr(4, _be32(4))
-    load_port = attr(1, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(place[1])) + attr(4, _be32(2))
-    write_port = attr(5, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(place[1])) + attr(4, _be32(2))
+    load_address = attr(1, _be32(1)) + attr(2, _be32(1)) + attr(3, _be32(field[0])) + attr(4, _be32(4))
+    load_port = attr(1, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(field[1])) + attr(4, _be32(2))
+    write_port = attr(5, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(field[1])) + attr(4, _be32(2))
     write_port += attr(6, _be32(1)) + attr(7, _be32(checksum))
     return (
         _expression(b"payload\0", load_address)
@@ -72,5 +72,5 @@ def _be32(value: int) -> bytes:
     return struct.pack("!I", value)
 
 
-def _nft_message(kind: int, body: bytes, what: str) -> Message:
-    return Message(kind, NLM_F_CREATE, struct.pack("=BBH", socket.AF_INET, 0, 0) + body, f"add {what}")
+def _nft_message(kind: int, body: bytes, description: str) -> Message:
+    return Message(kind, NLM_F_CREATE, struct.pack("=BBH", socket.AF_INET, 0, 0) + body, f"add {description}")

@@ -70,8 +70,8 @@ def route(
     body += attr(15, u32(table))
     scope = 0 if gateway else 253
     head = ROUTE.pack(family, length, 0, 0, table if table < 256 else 0, 4, scope, 1, 4 if onlink else 0)
-    what = f"add route {destination} via {gateway or index}"
-    return Message(RTM_NEWROUTE, NLM_F_CREATE | _NLM_F_REPLACE, head + body, what)
+    description = f"add route {destination} via {gateway or index}"
+    return Message(RTM_NEWROUTE, NLM_F_CREATE | _NLM_F_REPLACE, head + body, description)
 
 
 def rule(*, table: int, priority: int, mark: int = 0, source: str = "", delete: bool = False) -> Message:

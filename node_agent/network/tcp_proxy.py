@@ -121,9 +121,9 @@ class _ConnectionState:
 class _Side(asyncio.Protocol):
     """One side of a proxied connection. It writes what it receives to the other side."""
 
-    def __init__(self, talk: _ConnectionState) -> None:
+    def __init__(self, state: _ConnectionState) -> None:
         self.transport: asyncio.Transport | None = None
-        self._state = talk
+        self._state = state
         self._other: asyncio.Transport | None = None
         self._early = bytearray()
         """Data received before the other side was connected."""
@@ -178,19 +178,19 @@ async def _proxy_connection(client: socket.socket, target: Target) -> None:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         client.close()
         return
-    talk = _ConnectionState()
-    here, there = _Side(talk), _Side(talk)
+    state = _ConnectionState()
+    downstream, upstream = _Side(state), _Side(state)
     try:
-        await loop.connect_accepted_socket(lambda: here, client)
-        await loop.create_connection(lambda: there, sock=server)
-        assert here.transport is not None and there.transport is not None, "both sides are connected"
-        here.join(there.transport)
-        there.join(here.transport)
-        await talk.closed
+        await loop.connect_accepted_socket(lambda: downstream, client)
+        await loop.create_connection(lambda: upstream, sock=server)
+        assert downstream.transport is not None and upstream.transport is not None, "both sides are connected"
+        downstream.join(upstream.transport)
+        upstream.join(downstream.transport)
+        await state.closed
     finally:
-        for side in (here, there):
+        for side in (downstream, upstream):
             if side.transport is not None:
-                (side.transport.abort if talk.broken else side.transport.close)()
+                (side.transport.abort if state.broken else side.transport.close)()
 
 
 # ------------------------------------------------------------------------------------ the process
@@ -212,7 +212,7 @@ async def _serve(control: socket.socket) -> None:
         nonlocal last
         last = loop.time()
 
-    carrier = TcpProxy(on_accepted)
+    proxy = TcpProxy(on_accepted)
 
     def read_control() -> None:
         data, descriptors, _, _ = socket.recv_fds(control, _MESSAGE, 1)
@@ -221,18 +221,18 @@ async def _serve(control: socket.socket) -> None:
             return
         port, *target = json.loads(data)
         if descriptors:
-            carrier.add(port, socket.socket(fileno=descriptors[0]), (target[0], target[1]))
+            proxy.add(port, socket.socket(fileno=descriptors[0]), (target[0], target[1]))
         else:
-            carrier.drop(port)
+            proxy.drop(port)
 
     control.setblocking(False)
     loop.add_reader(control, read_control)
     control.send(SERVING)
-    while not ended.is_set() and (carrier.busy or loop.time() - last < IDLE):
+    while not ended.is_set() and (proxy.busy or loop.time() - last < IDLE):
         with suppress(TimeoutError):
             async with asyncio.timeout(IDLE / 4):
                 await ended.wait()
-    await carrier.close()
+    await proxy.close()
 
 
 if __name__ == "__main__":

@@ -49,11 +49,11 @@ class Driver:
         """Whether the last table is not fully in effect, or HAProxy has exited."""
         return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
-    def apply(self, table: ProxyTable, reach: Mapping[Endpoint, Endpoint]) -> None:
-        """Make HAProxy serve the table. A failure becomes part of the report. `reach` maps each task's endpoint
+    def apply(self, table: ProxyTable, reachable: Mapping[Endpoint, Endpoint]) -> None:
+        """Make HAProxy serve the table. A failure becomes part of the report. `reachable` maps each task's endpoint
         to the address and port that the proxy connects to, which must not change while the task is in the table."""
         self._unusable, self._failure = [], None
-        sites = self._plan_sites(table.services, reach)
+        sites = self._plan_sites(table.services, reachable)
         wanted = Layout((), self._usable(table.certificates), layout.challenge_answers(table.challenges))
         try:
             if not sites:
@@ -70,14 +70,16 @@ class Driver:
         self._haproxy.stop()
         self._layout, self._held = None, {}
 
-    def _plan_sites(self, services: Iterable[ProxyService], reach: Mapping[Endpoint, Endpoint]) -> list[Site]:
+    def _plan_sites(
+        self, services: Iterable[ProxyService], reachable: Mapping[Endpoint, Endpoint]
+    ) -> list[Site]:
         """Return the sites of all services, recomputing only those that have changed. Rolled-back services come last,
         so that a restored route cannot take an address back from another service."""
         known, self._sites = self._sites, {}
         for service in sorted(services, key=lambda each: each.rolled_back):
             planned = known.get(service.service_id)
             if planned is None or planned[0] is not service:
-                planned = (service, *layout.sites_of(service, reach))
+                planned = (service, *layout.sites_of(service, reachable))
             self._sites[service.service_id] = planned
             self._unusable += planned[2]
         return [site for _, sites, _ in self._sites.values() for site in sites]

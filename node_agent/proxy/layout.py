@@ -121,9 +121,11 @@ def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
     }
 
 
-def sites_of(service: ProxyService, reach: Mapping[Endpoint, Endpoint]) -> tuple[list[Site], list[Reason]]:
+def sites_of(
+    service: ProxyService, reachable: Mapping[Endpoint, Endpoint]
+) -> tuple[list[Site], list[Reason]]:
     """Return a service's sites, and the problems with its password files. A route with such a problem refuses all
-    requests. `reach` maps each of `task_endpoints` to the address and port that the proxy connects to."""
+    requests. `reachable` maps each of `task_endpoints` to the address and port that the proxy connects to."""
     users: dict[str, Mapping[str, str]] = {}
     problems: list[Reason] = []
     for secret in service.secrets:
@@ -137,7 +139,8 @@ def sites_of(service: ProxyService, reach: Mapping[Endpoint, Endpoint]) -> tuple
             route,
             rules.options(route, users.get(route.basic_auth, {})),
             tuple(
-                Server(t.task_id, reach[_endpoint(service, position, t)], t.weight) for t in service.targets
+                Server(t.task_id, reachable[_endpoint(service, position, t)], t.weight)
+                for t in service.targets
             ),
         )
         for position, route in enumerate(service.routes)
@@ -227,5 +230,5 @@ def _assign_site(backend: Backend, site: Site | None) -> Backend:
 
 def _free_slots(backend: Backend) -> Collection[int]:
     size = len(backend.slots)
-    in_turn = ((backend.next_slot + step) % size for step in range(size))
-    return [slot for slot in in_turn if backend.slots[slot] is None]
+    candidates = ((backend.next_slot + step) % size for step in range(size))
+    return [slot for slot in candidates if backend.slots[slot] is None]

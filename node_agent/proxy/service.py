@@ -101,14 +101,14 @@ class Proxy:
         endpoints = task_endpoints(table.services)
         try:
             # The previous tasks stay reachable for the requests that are already on their way to them.
-            reach = await self._open_tasks(endpoints | self._endpoints if table.services else ())
+            reachable = await self._open_tasks(endpoints | self._endpoints if table.services else ())
         except (PyswarmError, OSError) as error:
             _log.warning("cannot connect the proxy to its tasks, will retry: %s", error)
             self._pending.set()
             await asyncio.sleep(PERIOD)
             return
         self._endpoints = endpoints
-        await unbroken(asyncio.to_thread(self._driver.apply, table, reach))
+        await unbroken(asyncio.to_thread(self._driver.apply, table, reachable))
         if not self._pending.is_set():
             self._applied.set()
 

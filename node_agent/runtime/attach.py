@@ -32,11 +32,11 @@ def connect(directory: Path) -> socket.socket:
     descriptor, because its path may exceed the length limit for socket addresses."""
     stream = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     try:
-        place = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+        directory_fd = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            stream.connect(f"/proc/self/fd/{place}/attach")
+            stream.connect(f"/proc/self/fd/{directory_fd}/attach")
         finally:
-            os.close(place)
+            os.close(directory_fd)
     except BaseException:
         stream.close()
         raise

@@ -66,22 +66,22 @@ def read(directories: Iterable[Path] = ()) -> Devices:
     skipped."""
     found: dict[str, Device] = {}
     for directory in directories or DIRECTORIES:
-        here: dict[str, Device] = {}
+        in_directory: dict[str, Device] = {}
         for path in sorted(directory.glob("*")):
             if path.suffix not in (".json", ".yaml", ".yml"):
                 continue
             try:
                 for device in parse(path.read_text()):
-                    if device.name in here:
+                    if device.name in in_directory:
                         log.warning(
                             "the CDI spec %s defines the device %s, which another spec file also defines",
                             path,
                             device.name,
                         )
-                    here[device.name] = device
+                    in_directory[device.name] = device
             except (OSError, Invalid) as error:
                 log.warning("%s is not a valid CDI spec: %s", path, error)
-        found.update(here)
+        found.update(in_directory)
     return found
 
 
@@ -100,8 +100,8 @@ def parse(text: str) -> Sequence[Device]:
         ]
     except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
         raise Invalid(f"the file is not in CDI format: {error!r}") from None
-    if wrong := [device.name for device in devices if not is_name(device.name)]:
-        raise Invalid(f"{wrong[0]!r} is not a device name of the form vendor.com/class=name")
+    if invalid := [device.name for device in devices if not is_name(device.name)]:
+        raise Invalid(f"{invalid[0]!r} is not a device name of the form vendor.com/class=name")
     return devices
 
 
@@ -118,11 +118,11 @@ def _edits(holder: Json) -> Json:
 def distinct(devices: Devices, kind: str) -> Sequence[Device]:
     """Return each device of a kind once, even if it has several names (an index and a UUID). The `all` device is left
     out."""
-    once: dict[object, Device] = {}
+    unique: dict[object, Device] = {}
     for device in devices.values():
         if device.kind == kind and device.name != f"{kind}={ALL}":
-            once.setdefault(device.nodes or device.name, device)
-    return tuple(once.values())
+            unique.setdefault(device.nodes or device.name, device)
+    return tuple(unique.values())
 
 
 def resources(devices: Devices) -> tuple[GenericResource, ...]:
@@ -146,8 +146,8 @@ def wants_devices(task: Task) -> bool:
 def _named_devices(task: Task) -> list[str]:
     """Return the devices that the scheduler reserved for the task, then those that it requests by name."""
     reserved = (f"{resource.kind}={resource.string_value}" for resource in task.assigned_generic)
-    asked = (device.path_on_host for device in task.spec.container.devices)
-    return [name for name in (*reserved, *asked) if is_name(name)]
+    requested = (device.path_on_host for device in task.spec.container.devices)
+    return [name for name in (*reserved, *requested) if is_name(name)]
 
 
 def chosen(task: Task, devices: Devices) -> Sequence[Device]:
@@ -173,14 +173,14 @@ def _requested(request: DeviceRequest, devices: Devices, where: str) -> Sequence
         raise Invalid(f"{where}: this node has no device for {wanted}; available: {_listed(devices)}")
     if request.device_ids:
         return tuple(f"{kind}={id}" for id in request.device_ids)
-    there = distinct(devices, kind)
+    available = distinct(devices, kind)
     if request.count <= 0:
-        return (f"{kind}={ALL}",) if f"{kind}={ALL}" in devices else tuple(d.name for d in there)
-    if len(there) < request.count:
+        return (f"{kind}={ALL}",) if f"{kind}={ALL}" in devices else tuple(d.name for d in available)
+    if len(available) < request.count:
         raise Invalid(
-            f"{where}: {request.count} devices of kind {kind} were requested, but this node has {len(there)}"
+            f"{where}: {request.count} devices of kind {kind} were requested, but this node has {len(available)}"
         )
-    return tuple(device.name for device in there[: request.count])
+    return tuple(device.name for device in available[: request.count])
 
 
 def _listed(devices: Devices) -> str:
@@ -219,21 +219,21 @@ def _apply(config: Json, edits: Json, name: str, find_device: Callable[[str], De
         _add_node(config, node, name, find_device)
     for mount in edits.get("mounts") or ():
         target = mount["containerPath"]
-        made = {"destination": target, "type": mount.get("type") or "bind", "source": mount["hostPath"]}
-        made["options"] = list(mount.get("options") or ("rbind", "ro"))
-        config["mounts"] = [*(m for m in config["mounts"] if m["destination"] != target), made]
+        entry = {"destination": target, "type": mount.get("type") or "bind", "source": mount["hostPath"]}
+        entry["options"] = list(mount.get("options") or ("rbind", "ro"))
+        config["mounts"] = [*(m for m in config["mounts"] if m["destination"] != target), entry]
     for hook in edits.get("hooks") or ():
-        made = {key: hook[key] for key in ("path", "args", "env", "timeout") if hook.get(key)}
-        config.setdefault("hooks", {}).setdefault(hook["hookName"], []).append(made)
+        entry = {key: hook[key] for key in ("path", "args", "env", "timeout") if hook.get(key)}
+        config.setdefault("hooks", {}).setdefault(hook["hookName"], []).append(entry)
 
 
 def _add_node(config: Json, node: Json, name: str, find_device: Callable[[str], DeviceNode | None]) -> None:
     """Add a device node as specified, taking unspecified attributes from the host's node."""
     path, source = node["path"], node.get("hostPath") or node["path"]
-    there = find_device(source)
-    if there is None and (node.get("type") is None or node.get("major") is None):
+    host_device = find_device(source)
+    if host_device is None and (node.get("type") is None or node.get("major") is None):
         raise Invalid(f"devices: {name} needs {source}, which this node does not have")
-    found = there or DeviceNode(path=path, kind="c", major=0, minor=0)
+    found = host_device or DeviceNode(path=path, kind="c", major=0, minor=0)
     user, linux = config["process"]["user"], config["linux"]
     number = {
         "type": node.get("type") or found.kind,
@@ -241,8 +241,8 @@ def _add_node(config: Json, node: Json, name: str, find_device: Callable[[str], 
         "minor": found.minor if node.get("minor") is None else node["minor"],
     }
     owner = {"uid": node.get("uid", user["uid"]), "gid": node.get("gid", user["gid"])}
-    made = {"path": path, **number, "fileMode": node.get("fileMode") or found.mode, **owner}
-    linux["devices"] = [*(other for other in linux.get("devices", ()) if other["path"] != path), made]
+    entry = {"path": path, **number, "fileMode": node.get("fileMode") or found.mode, **owner}
+    linux["devices"] = [*(other for other in linux.get("devices", ()) if other["path"] != path), entry]
     linux["resources"]["devices"].append(
         {"allow": True, "access": node.get("permissions") or "rwm", **number}
     )

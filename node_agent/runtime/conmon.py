@@ -89,14 +89,14 @@ async def start(request: Start, environment: dict[str, str]) -> int:
         finally:
             os.close(writer)
         try:
-            answer = await _read_first_line(reader, request)
+            reply = await _read_first_line(reader, request)
         finally:
             # conmon's first process exits right after it forks, so it should be gone by now.
             if process.poll() is None:
                 await _reap(process)
     finally:
         os.close(reader)
-    return _pid(answer, request)
+    return _pid(reply, request)
 
 
 def _spawn(request: Start, environment: dict[str, str], writer: int) -> subprocess.Popen[bytes]:
@@ -147,11 +147,11 @@ async def _reap(process: subprocess.Popen[bytes]) -> None:
         process.poll()
 
 
-def _pid(answer: bytes, request: Start) -> int:
+def _pid(reply: bytes, request: Start) -> int:
     try:
-        message = json.loads(answer) if answer else {}
+        message = json.loads(reply) if reply else {}
     except ValueError:
-        raise Fatal(f"conmon's response is not JSON: {answer[:200]!r}") from None
+        raise Fatal(f"conmon's response is not JSON: {reply[:200]!r}") from None
     pid = int(message.get("data", message.get("pid", -1)))
     if pid > 0:
         return pid
@@ -160,7 +160,7 @@ def _pid(answer: bytes, request: Start) -> int:
         raise Invalid(runtime_error_message(error_text))
     with suppress(OSError):
         error_text = request.errors.read_text(errors="replace").strip()
-    if answer:
+    if reply:
         raise Invalid(
             runtime_error_message(error_text) or f"{request.runtime} failed without an error message"
         )

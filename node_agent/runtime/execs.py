@@ -232,15 +232,15 @@ class Exec:
             self._resume()
             await self._next()
 
-    async def output(self, most: int, timeout: float) -> tuple[int, bytes]:
-        """Return the exit code and the first `most` bytes of output. After `timeout` seconds, kill the command and
+    async def output(self, limit: int, timeout: float) -> tuple[int, bytes]:
+        """Return the exit code and the first `limit` bytes of output. After `timeout` seconds, kill the command and
         return 124 with Docker's timeout message followed by the output so far."""
         kept = bytearray()
         try:
             async with asyncio.timeout(timeout):
                 while not (self._ended and not self._open and not self._queue):
                     while self._queue:
-                        kept += self._queue.popleft()[1][: most - len(kept)]
+                        kept += self._queue.popleft()[1][: limit - len(kept)]
                     self._resume()
                     if not (self._ended and not self._open):
                         await self._next()

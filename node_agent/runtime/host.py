@@ -47,9 +47,9 @@ def recursive_read_only(runtime: str) -> bool:
     mount_setattr(2) that it needs. The result is cached."""
     if seccomp_machine().kernel < (5, 12):
         return False
-    asked = subprocess.run([runtime, "features"], capture_output=True, check=False)
+    result = subprocess.run([runtime, "features"], capture_output=True, check=False)
     try:
-        return "rro" in json.loads(asked.stdout)["mountOptions"]
+        return "rro" in json.loads(result.stdout)["mountOptions"]
     except (ValueError, KeyError, TypeError):
         return False
 
@@ -73,11 +73,11 @@ def _runs_x32() -> bool:
     return ctypes.CDLL(None).syscall(ctypes.c_long(0x40000000 | 39)) > 0
 
 
-def program(name: str, package: str, why: str) -> str:
+def program(name: str, package: str, purpose: str) -> str:
     """Return the path of a program. Raises MissingProgram, naming the package, if it is not installed."""
     path = installed(name)
     if path is None:
-        raise MissingProgram(name, package, why)
+        raise MissingProgram(name, package, purpose)
     return path
 
 

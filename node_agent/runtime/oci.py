@@ -153,8 +153,8 @@ class Conmon:
 
     async def _make(self, launch: Launch, bundle: Bundle, runtime: str) -> int:
         task_id, spec = launch.task.id, launch.task.spec.container
-        for place in (self._exits, self._runtimes.root, self._sockets):
-            place.mkdir(0o700, parents=True, exist_ok=True)
+        for path in (self._exits, self._runtimes.root, self._sockets):
+            path.mkdir(0o700, parents=True, exist_ok=True)
         directory = self._bundle(task_id)
         directory.mkdir(0o700, parents=True, exist_ok=True)
         text = "" if bundle.seccomp is None else self._profiles.text(bundle.seccomp, bundle.capabilities)
@@ -218,10 +218,10 @@ class Conmon:
         if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
             return
         code, output = await self._runtimes.run(container.record.runtime, "start", task_id)
-        over = (
+        already_started = (
             "already running" in output or "has stopped" in output
         )  # its exit may not have been noticed yet
-        if code and not container.ended.done() and not over:
+        if code and not container.ended.done() and not already_started:
             raise Invalid(conmon.runtime_error_message(output))
 
     async def kill(self, task_id: str, signal: str) -> None:
@@ -252,14 +252,14 @@ class Conmon:
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
         container = self._require_running(task.id)
-        place = container.bundle / "resources.json"
-        place.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
+        path = container.bundle / "resources.json"
+        path.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
         try:
             code, output = await self._runtimes.run(
-                container.record.runtime, "update", "--resources", str(place), task.id
+                container.record.runtime, "update", "--resources", str(path), task.id
             )
         finally:
-            place.unlink()
+            path.unlink()
         if code:
             raise Invalid(
                 f"the container's resource limits cannot be changed: {conmon.runtime_error_message(output)}"
@@ -459,8 +459,8 @@ class Conmon:
         async def code() -> int:
             return (await asyncio.shield(container.ended)).code
 
-        holds = container.record.stdin_once and not stdin
-        joined = attach.Attachment(stream, container.bundle, code, terminal=terminal, holds_input=holds)
+        holds_input = container.record.stdin_once and not stdin
+        joined = attach.Attachment(stream, container.bundle, code, terminal=terminal, holds_input=holds_input)
         container.attached.set()
         return self._attached_events(task_id, joined, inputs)
 

@@ -21,7 +21,7 @@ _MAX_DOCKERFILE_SIZE = 1024 * 1024
 
 def referenced_images(request: BuildImage, context: Path) -> list[str]:
     """Return the names of the images and stages that a build reads. `context` is its archive. Blocking."""
-    named = [place.removeprefix("docker-image://") for place in request.additional_contexts.values()]
+    named = [location.removeprefix("docker-image://") for location in request.additional_contexts.values()]
     with suppress(Invalid, OSError, tarfile.TarError, RecursionError):  # the build itself reports these
         named += bases(request.dockerfile_inline or _dockerfile(context, request.dockerfile), request.args)
     return named

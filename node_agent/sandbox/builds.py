@@ -165,7 +165,7 @@ class SandboxedBuilds:
             raise Invalid(error)
 
 
-async def _execute(command: Sequence[str], job: str, say: Callable[[str], None]) -> str:
+async def _execute(command: Sequence[str], job: str, on_progress: Callable[[str], None]) -> str:
     """Run the sandbox with the job on its standard input. Return its error, or "" if it succeeded."""
     errors: deque[str] = deque(maxlen=10)
     # Kill the whole group: a child that `unshare` has only just forked would not die with its parent.
@@ -176,18 +176,18 @@ async def _execute(command: Sequence[str], job: str, say: Callable[[str], None])
         process.stdin.write(job.encode())
         process.stdin.close()
         async with asyncio.TaskGroup() as readers:
-            readers.create_task(_lines(process.stdout, say))
+            readers.create_task(_lines(process.stdout, on_progress))
             readers.create_task(_lines(process.stderr, errors.append))
         code = await process.wait()
     return ("\n".join(errors) or "the build was killed") if code else ""
 
 
-async def _lines(stream: asyncio.StreamReader, take: Callable[[str], None]) -> None:
+async def _lines(stream: asyncio.StreamReader, on_line: Callable[[str], None]) -> None:
     rest = b""
     while chunk := await stream.read(_MAX_TEXT):
         *lines, rest = (rest[-_MAX_TEXT:] + chunk).split(b"\n")
         for line in lines:
-            take(line.decode(errors="replace"))
+            on_line(line.decode(errors="replace"))
 
 
 def _prepare(directory: Path) -> None:

@@ -36,11 +36,11 @@ def _unpacked(request: BuildInSandbox) -> BuildInSandbox:
     unpack_context(WORK / CONTEXT, context)
     if (context / PACKED).is_dir():
         (context / PACKED).rename(WORK / PACKED)
-    further = {
-        name: str(WORK / place) if place.startswith(f"{PACKED}/") else place
-        for name, place in request.additional_contexts.items()
+    extra_contexts = {
+        name: str(WORK / location) if location.startswith(f"{PACKED}/") else location
+        for name, location in request.additional_contexts.items()
     }
-    return replace(request, context=str(context), additional_contexts=further)
+    return replace(request, context=str(context), additional_contexts=extra_contexts)
 
 
 async def _build(request: BuildInSandbox, access: RegistryAccess) -> None:

@@ -49,12 +49,15 @@ def agent_of(process: int) -> Agent:
 
 
 def _agent_of_monitor(monitor: int) -> Agent | None:
-    for word in _proc_strings(monitor, "cmdline"):
-        for place in Path(word).parents if word.startswith("/") else ():
-            if pid := holder(Path(f"/proc/{monitor}/root") / str(place).lstrip("/") / "agent.lock"):
+    for argument in _proc_strings(monitor, "cmdline"):
+        for directory in Path(argument).parents if argument.startswith("/") else ():
+            if pid := holder(Path(f"/proc/{monitor}/root") / str(directory).lstrip("/") / "agent.lock"):
                 pairs = (each.partition("=") for each in _proc_strings(pid, "environ"))
                 return Agent(
-                    pid, str(place), _proc_strings(pid, "cmdline"), {name: value for name, _, value in pairs}
+                    pid,
+                    str(directory),
+                    _proc_strings(pid, "cmdline"),
+                    {name: value for name, _, value in pairs},
                 )
     return None
 

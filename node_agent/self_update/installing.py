@@ -103,12 +103,12 @@ def perform(directory: Path) -> None:
 
     The job replaces the pyswarm installation that this interpreter belongs to.
     """
-    job, here = read_job(directory), packing.installed()
+    job, installed = read_job(directory), packing.installed()
     note(directory, "installing")
     try:
-        packages = packing.matching_packages(job.packages, here)
+        packages = packing.matching_packages(job.packages, installed)
         check(packages)
-        previous = _pack_previous(here, packages, directory)
+        previous = _pack_previous(installed, packages, directory)
     except (Failure, packing.Unpackable) as error:
         note(directory, "taken back", str(error))  # nothing was changed yet
         return
@@ -125,13 +125,13 @@ def perform(directory: Path) -> None:
     note(directory, "done")
 
 
-def _pack_previous(here: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
+def _pack_previous(installed: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
     """Pack the current installation for a rollback. Nothing is needed if the new version is installed next to it."""
-    if here.kind != "deb" and packages[0].endswith(".deb"):
+    if installed.kind != "deb" and packages[0].endswith(".deb"):
         return []
-    place = directory / "former"
-    place.mkdir(exist_ok=True)
-    return [str(packing.pack(here.kind, place))]
+    target = directory / "former"
+    target.mkdir(exist_ok=True)
+    return [str(packing.pack(installed.kind, target))]
 
 
 def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, str]:

@@ -86,27 +86,27 @@ def _fields(text: str, between: str) -> dict[str, str]:
     return {name: value for name, _, value in found}
 
 
-def matching_packages(files: Sequence[str], here: Installed) -> Sequence[str]:
+def matching_packages(files: Sequence[str], installation: Installed) -> Sequence[str]:
     """Select, by file name, the packages that can replace an installation: the Debian package for its system,
     or the wheels. Raises Unpackable if none can.
     """
     debs = [file for file in files if file.endswith(".deb")]
-    if mine := [file for file in debs if file.endswith(f"+{here.system}.deb")]:
-        return mine
-    if here.kind == "wheel" and (wheels := [file for file in files if file.endswith(".whl")]):
+    if matching := [file for file in debs if file.endswith(f"+{installation.system}.deb")]:
+        return matching
+    if installation.kind == "wheel" and (wheels := [file for file in files if file.endswith(".whl")]):
         return wheels
     if debs:
         raise Unpackable(
-            f"none of the packages matches the node's system ({here.system}): build one with `make deb` on "
+            f"none of the packages matches the node's system ({installation.system}): build one with `make deb` on "
             "a machine with that system, and pass both packages to `pyswarm upgrade`"
         )
-    if here.kind == "deb":
+    if installation.kind == "deb":
         raise Unpackable(
             "the node has pyswarm as a Debian package, which a wheel cannot replace: build a package with "
             "`make deb`"
         )
     raise Unpackable(
-        f"the node runs pyswarm from a checkout: pass a Debian package, or update {here.place} with git"
+        f"the node runs pyswarm from a checkout: pass a Debian package, or update {installation.place} with git"
     )
 
 

@@ -124,7 +124,9 @@ class Layers:
         """Return the never-started containers that are not in `keep` and whose writable layer was created
         earlier than `before`.
         """
-        return [owner for owner, made in self.unused().items() if owner not in keep and made < before]
+        return [
+            owner for owner, created_at in self.unused().items() if owner not in keep and created_at < before
+        ]
 
     def sizes(self) -> Mapping[str, tuple[int, bool]]:
         """Return each writable layer's size in bytes and whether it is mounted, keyed by the id of its task
@@ -132,9 +134,12 @@ class Layers:
         """
         found: dict[str, tuple[int, bool]] = {}
         with suppress(FileNotFoundError):
-            for place in (self._paths.state / "tasks").iterdir():
-                if (place / "upper").is_dir():
-                    found[place.name] = (tree_size(place / "upper"), mounts.is_mount(place / "merged"))
+            for directory in (self._paths.state / "tasks").iterdir():
+                if (directory / "upper").is_dir():
+                    found[directory.name] = (
+                        tree_size(directory / "upper"),
+                        mounts.is_mount(directory / "merged"),
+                    )
         return found
 
 

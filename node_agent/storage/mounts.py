@@ -138,11 +138,11 @@ def split_options(options: str) -> tuple[int, str]:
 def is_mount(path: Path | str) -> bool:
     """Return whether this directory or file is a mount point. A bind mount from the same device may be missed."""
     try:
-        here = os.lstat(path)
+        own_stat = os.lstat(path)
         above = os.lstat(Path(path).parent)
     except FileNotFoundError:
         return False
-    return here.st_dev != above.st_dev or here.st_ino == above.st_ino
+    return own_stat.st_dev != above.st_dev or own_stat.st_ino == above.st_ino
 
 
 def _unescape(field: str) -> str:

@@ -29,11 +29,11 @@ class TaskFiles:
         self, task: Task, secrets: Mapping[str, Secret], configs: Mapping[str, Config]
     ) -> list[BindMount]:
         """Write the task's secrets and configs, and return their mounts."""
-        spec, made = task.spec.container, list[BindMount]()
+        spec, binds = task.spec.container, list[BindMount]()
         if not spec.secrets and not spec.configs:
-            return made
+            return binds
         run = self._paths.task_run(task.id)
-        shared, taken = run / "secrets", set[str]()
+        shared, used_names = run / "secrets", set[str]()
         for number, reference in enumerate(spec.secrets):
             where = f"secrets[{number}]"
             item = secrets.get(reference.source_id)
@@ -43,15 +43,15 @@ class TaskFiles:
                 )
             content = render_payload(item, task, self._node, secrets, configs)
             target = _file_target(where, reference, item.spec.name, _SECRETS)
-            if target in taken:
+            if target in used_names:
                 raise Invalid(f"{where}: target {target} is used twice")
-            taken.add(target)
+            used_names.add(target)
             if target.startswith(_SECRETS + "/"):
                 _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, where)
             else:
-                made.append(self._write_file(task, f"s{number}", target, content, reference, where))
+                binds.append(self._write_file(task, f"s{number}", target, content, reference, where))
         if shared.exists():
-            made.append(_bound(shared, _SECRETS))
+            binds.append(_bound(shared, _SECRETS))
         for number, reference in enumerate(spec.configs):
             where = f"configs[{number}]"
             config = configs.get(reference.source_id)
@@ -61,8 +61,8 @@ class TaskFiles:
                 )
             content = render_payload(config, task, self._node, secrets, configs)
             target = _file_target(where, reference, config.spec.name, "/")
-            made.append(self._write_file(task, f"c{number}", target, content, reference, where))
-        return made
+            binds.append(self._write_file(task, f"c{number}", target, content, reference, where))
+        return binds
 
     def _write_file(
         self, task: Task, name: str, target: str, content: bytes, reference: FileReference, where: str
@@ -91,11 +91,11 @@ def _write(path: Path, content: bytes, reference: FileReference, where: str) -> 
     if not (reference.uid or "0").isdecimal() or not (reference.gid or "0").isdecimal():
         raise Invalid(f"{where}: uid and gid must be numbers, not {reference.uid!r} and {reference.gid!r}")
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o755)
-    fresh = path.with_name(f".{path.name}.new")
-    fresh.unlink(missing_ok=True)
-    fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.unlink(missing_ok=True)
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     with open(fd, "wb") as file:
         file.write(content)
         os.fchown(fd, int(reference.uid or "0"), int(reference.gid or "0"))
         os.fchmod(fd, reference.mode & _MODE_MASK)
-    fresh.replace(path)
+    temporary.replace(path)

@@ -123,10 +123,10 @@ class TaskMounts:
     def _volume_mounts(self, work: _MountPlan) -> None:
         for number, mount in enumerate(work.task.spec.container.mounts):
             work.mounts.append(self._numbered_mount(work, number, mount))
-        taken = {mount.target for mount in work.mounts}
+        used_targets = {mount.target for mount in work.mounts}
         for target in work.image.volumes:
             clean = clean_path(target)
-            if clean not in taken:
+            if clean not in used_targets:
                 work.mounts.append(self._volume(work, Mount(target=clean), clean))
         if work.used:
             self._uses.note(work.owner, work.used)
@@ -157,38 +157,40 @@ class TaskMounts:
                     f'invalid mount config for type "bind": bind source path does not exist: {source}'
                 )
             source.mkdir(parents=True, exist_ok=True)
-        how = "bind" if mount.bind_non_recursive else "rbind"
+        bind_type = "bind" if mount.bind_non_recursive else "rbind"
         propagation = mount.bind_propagation or "rprivate"
         if not mount.read_only:
-            return BindMount(source=str(source), target=target, options=(how, propagation))
-        whole = how == "rbind" and propagation == "rprivate" and mount.bind_read_only != "top"
-        if mount.bind_read_only == "whole" and not whole:
+            return BindMount(source=str(source), target=target, options=(bind_type, propagation))
+        recursive_read_only = (
+            bind_type == "rbind" and propagation == "rprivate" and mount.bind_read_only != "top"
+        )
+        if mount.bind_read_only == "whole" and not recursive_read_only:
             raise Invalid(f"{target}: a recursively read-only bind mount requires `rprivate` propagation")
-        read_only = "rro" if whole else "ro"
-        return BindMount(source=str(source), target=target, options=(how, propagation, read_only))
+        read_only = "rro" if recursive_read_only else "ro"
+        return BindMount(source=str(source), target=target, options=(bind_type, propagation, read_only))
 
-    def _engine_socket(self, asked: Path) -> Path:
+    def _engine_socket(self, requested: Path) -> Path:
         """Return the socket that serves the Engine API on this node: pyswarm's, or else that of a local
         Docker daemon.
         """
         own = self._paths.docker_socket
         if own is not None:
             return own
-        if asked.is_socket():
-            return asked
+        if requested.is_socket():
+            return requested
         raise Invalid(
-            f"this node has no Docker socket ({asked}): constrain the service to managers, or label the node "
+            f"this node has no Docker socket ({requested}): constrain the service to managers, or label the node "
             f"{docker_socket.NODE_LABEL}=true"
         )
 
-    def _map_docker_path(self, asked: Path) -> Path | None:
+    def _map_docker_path(self, requested: Path) -> Path | None:
         """Map a missing path below /var/lib/docker to the agent's equivalent, or return None if there is none.
 
         Both directories store volumes in the same layout, and tools such as Portainer's agent mount Docker's path."""
-        if not asked.is_relative_to(_DOCKERS_DATA) or asked.exists():
+        if not requested.is_relative_to(_DOCKERS_DATA) or requested.exists():
             return None
         (self._paths.state / "volumes").mkdir(mode=0o700, exist_ok=True)
-        own = self._paths.state / asked.relative_to(_DOCKERS_DATA)
+        own = self._paths.state / requested.relative_to(_DOCKERS_DATA)
         return own if own.exists() else None
 
     def _tmpfs(self, mount: Mount, target: str) -> BindMount:
@@ -273,26 +275,28 @@ class TaskMounts:
         """
         for number, mount in enumerate(work.task.spec.container.mounts):
             if mount.type in ("volume", "bind") and mount.volume_subpath:
-                made = work.mounts[number]
-                place = self._paths.task_run(work.task.id) / "mounts" / str(number)
+                prepared = work.mounts[number]
+                mount_point = self._paths.task_run(work.task.id) / "mounts" / str(number)
                 try:
-                    _bind_subpath(Path(made.source), mount.volume_subpath, place)
+                    _bind_subpath(Path(prepared.source), mount.volume_subpath, mount_point)
                 except OSError as error:
                     raise Invalid(
                         f"mounts[{number}]: cannot access path in {mount.type} {mount.source}: "
                         f"subpath {mount.volume_subpath!r}: {error.strerror}"
                     ) from error
-                work.mounts[number] = BindMount(source=str(place), target=made.target, options=made.options)
+                work.mounts[number] = BindMount(
+                    source=str(mount_point), target=prepared.target, options=prepared.options
+                )
 
     def _shared_memory(self, task: Task) -> BindMount:
         """Mount a /dev/shm that other containers can share. One created by the runtime would be private."""
-        place = self._paths.shm(task.id)
-        if not mounts.is_mount(place):
-            place.mkdir(parents=True, exist_ok=True)
+        mount_point = self._paths.shm(task.id)
+        if not mounts.is_mount(mount_point):
+            mount_point.mkdir(parents=True, exist_ok=True)
             size = task.spec.container.shm_size or DEFAULT_SHM
             flags = mounts.MS_NOSUID | mounts.MS_NODEV | mounts.MS_NOEXEC
-            mounts.mount("shm", place, "tmpfs", flags, f"mode=1777,size={size}")
-        return shared_memory(place)
+            mounts.mount("shm", mount_point, "tmpfs", flags, f"mode=1777,size={size}")
+        return shared_memory(mount_point)
 
 
 def _touches_devices(work: _MountPlan) -> bool:
@@ -341,12 +345,12 @@ def refuse_duplicates(found: Sequence[BindMount]) -> None:
         seen.add(mount.target)
 
 
-def _bind_subpath(data: Path, subpath: str, place: Path) -> None:
+def _bind_subpath(data: Path, subpath: str, mount_point: Path) -> None:
     with mounts.path_in_root(data, subpath) as source:
-        if not mounts.is_mount(place):
-            place.parent.mkdir(parents=True, exist_ok=True)
+        if not mounts.is_mount(mount_point):
+            mount_point.parent.mkdir(parents=True, exist_ok=True)
             if source.is_dir():
-                place.mkdir(exist_ok=True)
+                mount_point.mkdir(exist_ok=True)
             else:
-                place.touch()
-            mounts.mount(str(source), place, "", mounts.MS_BIND | mounts.MS_REC)
+                mount_point.touch()
+            mounts.mount(str(source), mount_point, "", mounts.MS_BIND | mounts.MS_REC)

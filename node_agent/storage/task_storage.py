@@ -59,11 +59,11 @@ class Storage:
     ) -> tuple[Path, Sequence[BindMount]]:
         """Set up a task's writable layer, volumes, secrets and configs, and return its root and its mounts in order."""
         self._check_run()
-        made = await self._mounts.make(task, image, lower, volumes)
+        binds = await self._mounts.make(task, image, lower, volumes)
         root = self._layers.mount(task, image.id, lower)
-        made += self._files.write(task, secrets, configs)
-        refuse_duplicates(made)
-        return root, sorted(made, key=lambda mount: mount.target.count("/"))
+        binds += self._files.write(task, secrets, configs)
+        refuse_duplicates(binds)
+        return root, sorted(binds, key=lambda mount: mount.target.count("/"))
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
         """Raise the error that `prepare` would raise for one of the task's bind mounts, without mounting anything."""
@@ -82,8 +82,8 @@ class Storage:
         passwd = users.read_inside(str(root), "/etc/passwd")
         group = users.read_inside(str(root), "/etc/group") if wanted or groups else ""
         found = users.resolve(wanted or "0", passwd, group)
-        more = [users.resolve(f"{found.uid}:{name}", passwd, group).gid for name in groups]
-        extra = tuple(dict.fromkeys((*found.groups, *more)))
+        extra_gids = [users.resolve(f"{found.uid}:{name}", passwd, group).gid for name in groups]
+        extra = tuple(dict.fromkeys((*found.groups, *extra_gids)))
         return (found.uid, found.gid, extra), _home(found.uid, passwd)
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:

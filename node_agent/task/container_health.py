@@ -45,7 +45,7 @@ class ContainerHealth:
         self,
         policy: HealthPolicy,
         status: TaskStatus,
-        moving: asyncio.Event,
+        unpaused: asyncio.Event,
         show: Callable[[HealthPolicy, Health], None],
         *,
         forever: bool = False,
@@ -53,13 +53,13 @@ class ContainerHealth:
         """Run the container's health checks until it is unhealthy, and return the reason. With `forever`,
         keep checking even then.
 
-        Checks are suspended while the event `moving` is not set, which means that the container is paused.
+        Checks are suspended while the event `unpaused` is not set, which means that the container is paused.
         `show` is called with each result.
         """
         health = self._resumed_health(status)
         while forever or health.state != "unhealthy":
             await asyncio.sleep(max(0.0, lifecycle.next_probe(policy, health) - self._clock.monotonic()))
-            await moving.wait()
+            await unpaused.wait()
             began = self._clock.monotonic()
             try:
                 code, output = await self._run(policy)

@@ -34,8 +34,10 @@ _OPAQUE = "trusted.overlay.opaque"
 class Containers:
     """The containers on this node."""
 
-    def __init__(self, reach: ContainerFiles, worker: Worker, runtime: Conmon, images: Images) -> None:
-        self._container_files = reach
+    def __init__(
+        self, container_files: ContainerFiles, worker: Worker, runtime: Conmon, images: Images
+    ) -> None:
+        self._container_files = container_files
         self._worker = worker
         self._runtime = runtime
         self._images = images
@@ -49,13 +51,13 @@ class Containers:
         if self._worker.started(task).task.spec.container.tty:
             self._runtime.resize(task, rows, cols)
 
-    async def update(self, asked: Target) -> None:
+    async def update(self, target: Target) -> None:
         """Apply the resource limits in a standalone container's spec. Raises Invalid."""
-        if asked.container is None:
+        if target.container is None:
             raise Invalid(
                 "this container belongs to a service: change its limits with `pyswarm service update`"
             )
-        await self._worker.limit(asked.container)
+        await self._worker.limit(target.container)
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
         """Wait until a running standalone container is connected to exactly these networks.
@@ -105,29 +107,29 @@ class Containers:
         if program is None:
             raise MissingProgram("ps", "procps", "it shows the processes")
         try:
-            words = shlex.split(arguments)
+            ps_args = shlex.split(arguments)
         except ValueError as error:
             raise Invalid(f"ps: {error}") from None
-        async with spawn(program, *words) as process:
+        async with spawn(program, *ps_args) as process:
             output, errors = await process.communicate()
         if process.returncode:
             raise Invalid(f"ps: {errors.decode(errors='replace').strip()}")
         return table(output.decode(errors="replace"), self._runtime.processes(task))
 
-    async def commit(self, asked: Target, image: node_commands.Commit) -> str:
+    async def commit(self, target: Target, image: node_commands.Commit) -> str:
         """Create an image from the container and return its id. With `pause`, the container is paused meanwhile."""
-        async with self._container_files.files(asked) as place:
-            made = Commit(
-                upper=place.upper,
-                mounted=place.mounted,
-                container=asked.container.id if asked.container is not None else asked.task,
+        async with self._container_files.files(target) as paths:
+            request = Commit(
+                upper=paths.upper,
+                mounted=paths.mounted,
+                container=target.container.id if target.container is not None else target.task,
                 name=image.name,
                 author=image.author,
                 comment=image.comment,
                 instructions=image.instructions,
             )
-            async with self._while_paused(place.task if image.pause else ""):
-                return await self._images.commit(place.image_id, made)
+            async with self._while_paused(paths.task if image.pause else ""):
+                return await self._images.commit(paths.image_id, request)
 
     @asynccontextmanager
     async def _while_paused(self, task: str) -> AsyncGenerator[None]:
@@ -145,12 +147,12 @@ class Containers:
                 with suppress(Conflict, NotFound):
                     await self._worker.pause(task, False)
 
-    async def changes(self, asked: Target) -> Sequence[Mapping[str, Any]]:
+    async def changes(self, target: Target) -> Sequence[Mapping[str, Any]]:
         """Return the paths that differ from the image, as Docker's `Path` and `Kind`. Mounts are left out."""
-        async with self._container_files.files(asked) as place:
-            image = await self._images.ensure(f"sha256:{place.image_id}", "never", "")
+        async with self._container_files.files(target) as paths:
+            image = await self._images.ensure(f"sha256:{paths.image_id}", "never", "")
             lower = await self._images.mount(image)
-            found = await asyncio.to_thread(lambda: list(differences(place.upper, lower, place.mounted)))
+            found = await asyncio.to_thread(lambda: list(differences(paths.upper, lower, paths.mounted)))
         return [{"Path": path, "Kind": kind} for path, kind in found]
 
 
@@ -160,9 +162,12 @@ def table(output: str, pids: Collection[int]) -> Mapping[str, Any]:
     titles = lines[0].split() if lines else []
     if "PID" not in titles:
         raise Invalid("Couldn't find PID field in ps output")
-    wanted, place = {str(pid) for pid in pids}, titles.index("PID")
+    wanted, pid_column = {str(pid) for pid in pids}, titles.index("PID")
     rows = (line.split(maxsplit=len(titles) - 1) for line in lines[1:])
-    return {"titles": titles, "rows": [row for row in rows if len(row) > place and row[place] in wanted]}
+    return {
+        "titles": titles,
+        "rows": [row for row in rows if len(row) > pid_column and row[pid_column] in wanted],
+    }
 
 
 def differences(upper: Path, lower: Path, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
@@ -175,11 +180,11 @@ def _below(upper: Path, lower: Path | None, path: str, mounted: Collection[str])
     names = {each.name for each in upper.iterdir()}
     hidden = {each.name for each in lower.iterdir()} - names if lower and _opaque(upper) else set[str]()
     for name in sorted(names | hidden):
-        place = f"{path}{name}"
+        child_path = f"{path}{name}"
         if name in hidden:
-            yield place, DELETED
-        elif place not in mounted:
-            yield from _entry(upper / name, lower / name if lower else None, place, mounted)
+            yield child_path, DELETED
+        elif child_path not in mounted:
+            yield from _entry(upper / name, lower / name if lower else None, child_path, mounted)
 
 
 def _entry(upper: Path, lower: Path | None, path: str, mounted: Collection[str]) -> Iterator[tuple[str, int]]:

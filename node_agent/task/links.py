@@ -13,11 +13,11 @@ def alias_of(link: str) -> str:
     return link.rpartition(":")[2].rpartition("/")[2]
 
 
-def address(mine: Task, other: Task) -> str:
-    """Return the address of the task `other` on a network that it shares with the task `mine`, or "" if they
+def address(own_task: Task, other: Task) -> str:
+    """Return the address of the task `other` on a network that it shares with the task `own_task`, or "" if they
     share none.
     """
-    networks = {each.network_id for each in mine.networks}
+    networks = {each.network_id for each in own_task.networks}
     shared = [each for each in other.networks if each.network_id in networks]
     return next((text.partition("/")[0] for each in shared for text in each.addresses), "")
 
@@ -28,11 +28,13 @@ def host(link: str, other: Task, address: str) -> str:
     return f"{address} {' '.join(names)}"
 
 
-def variables(link: str, mine: Task, other: Task, image: ImageConfig | None, address: str) -> Sequence[str]:
+def variables(
+    link: str, own_task: Task, other: Task, image: ImageConfig | None, address: str
+) -> Sequence[str]:
     """Return Docker's legacy link variables, which describe the linked container's ports and environment."""
     alias = alias_of(link)
     prefix = alias.upper().replace("-", "_")
-    found = [f"{prefix}_NAME=/{mine.service_name}/{alias}"]
+    found = [f"{prefix}_NAME=/{own_task.service_name}/{alias}"]
     ports = dict.fromkeys(
         (
             *(f"{port.target_port}/{port.protocol}" for port in other.endpoint.ports),
@@ -42,10 +44,10 @@ def variables(link: str, mine: Task, other: Task, image: ImageConfig | None, add
     for number, text in enumerate(sorted(ports, key=lambda text: int(text.partition("/")[0]))):
         port, _, protocol = text.partition("/")
         protocol = protocol or "tcp"
-        whole, name = f"{protocol}://{address}:{port}", f"{prefix}_PORT_{port}_{protocol.upper()}"
-        found += [f"{prefix}_PORT={whole}"] if not number else []
+        url, name = f"{protocol}://{address}:{port}", f"{prefix}_PORT_{port}_{protocol.upper()}"
+        found += [f"{prefix}_PORT={url}"] if not number else []
         found += [
-            f"{name}={whole}",
+            f"{name}={url}",
             f"{name}_ADDR={address}",
             f"{name}_PORT={port}",
             f"{name}_PROTO={protocol}",

@@ -162,10 +162,10 @@ def _merge_mounts(
     """Return the task's mounts, followed by hosts, hostname and resolv.conf unless the task mounts its own. These three
     are read-only if the root is."""
     targets = {mount.target for mount in own}
-    more = [mount for mount in network if mount.target not in targets]
+    extra = [mount for mount in network if mount.target not in targets]
     if read_only:
-        more = [replace(mount, options=(*mount.options, "ro")) for mount in more]
-    return (*own, *more)
+        extra = [replace(mount, options=(*mount.options, "ro")) for mount in extra]
+    return (*own, *extra)
 
 
 def hostname(task: Task, node: Node) -> str:

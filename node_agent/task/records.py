@@ -54,18 +54,18 @@ def _write(path: str, data: bytes) -> None:
     """Write a file atomically, so that a reader, or the next agent after kill -9, sees the old or the new content.
 
     Uses plain `os` calls: this runs six times per task start, and pathlib would cost more than the I/O."""
-    fresh = path + ".new"
+    temporary = path + ".new"
     flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
     try:
-        fd = os.open(fresh, flags, 0o600)
+        fd = os.open(temporary, flags, 0o600)
     except FileNotFoundError:
         Path(path).parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        fd = os.open(fresh, flags, 0o600)
+        fd = os.open(temporary, flags, 0o600)
     try:
         os.write(fd, data)
     finally:
         os.close(fd)
-    os.replace(fresh, path)  # noqa: PTH105
+    os.replace(temporary, path)  # noqa: PTH105
 
 
 class Records:

@@ -45,9 +45,9 @@ _SLOW_PULL = 0.3
 class _Failed(PyswarmError):
     """A step failed for a known reason."""
 
-    def __init__(self, why: Reason) -> None:
-        super().__init__(why.text)
-        self.reason = why
+    def __init__(self, cause: Reason) -> None:
+        super().__init__(cause.text)
+        self.reason = cause
 
 
 class Supervisor:
@@ -226,8 +226,8 @@ class Supervisor:
         A terminal status is saved but not yet reported, and is saved before the container that holds the exit
         code is removed. `_clean` reports it once the container, namespace and ports are gone.
         """
-        goes_on = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
-        since = self.status.timestamp if goes_on else self._clock.now()
+        continues = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
+        since = self.status.timestamp if continues else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)
         status = lifecycle.advance(self.status, change)
         self.status = status
@@ -266,12 +266,12 @@ class Supervisor:
 
     async def _have_image(self, spec: ContainerSpec, auth: str) -> ImageConfig:
         """Make sure that the image is present. A slow pull is shown in the task's status."""
-        async with run_concurrently(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
-            await until_first(having, timeout=_SLOW_PULL)
-            if not having.done():
+        async with run_concurrently(self._images.ensure(spec.image, spec.pull_policy, auth)) as (pulling,):
+            await until_first(pulling, timeout=_SLOW_PULL)
+            if not pulling.done():
                 self._set(TaskState.PREPARING, message=f"pulling image {spec.image.partition('@')[0]}")
             try:
-                return await having
+                return await pulling
             except PyswarmError as error:
                 raise _Failed(reason(external.pull_error(str(error)), detail=error)) from error
 
@@ -413,7 +413,7 @@ class Supervisor:
         if self.status.paused:
             await attempt("unpause the container", self.id, self.pause(False))
 
-    async def restart(self, how: StopOverrides = STOP_PER_SPEC) -> None:
+    async def restart(self, overrides: StopOverrides = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
 
         Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
@@ -424,13 +424,13 @@ class Supervisor:
             )
         if self._restarting is None:
             self._restarting = asyncio.get_running_loop().create_future()
-            self._restart_stop_overrides = how
+            self._restart_stop_overrides = overrides
             self._restart_requested.set()
         await asyncio.shield(self._restarting)
 
     async def _restart(self, waiter: asyncio.Future[Exit]) -> None:
         assert self._launch is not None and self._restarting is not None
-        asked, self._restarting = self._restarting, None
+        requested, self._restarting = self._restarting, None
         self._restart_requested.clear()
         try:
             with self._marked_restarting():
@@ -438,10 +438,10 @@ class Supervisor:
                 await self._pre_stop(waiter)
                 exit_ = await self._terminate(waiter, self._restart_stop_overrides)
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
-            asked.set_result(None)
+            requested.set_result(None)
         except BaseException as error:
-            asked.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
-            asked.exception()  # the caller may be gone
+            requested.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
+            requested.exception()  # the caller may be gone
             raise
 
     @contextmanager
@@ -496,15 +496,15 @@ class Supervisor:
         """Watch the container until it exits, is stopped for being unhealthy, or is restarted."""
         async with (
             run_concurrently(self._runtime.wait(self.id)) as (waiter,),
-            run_concurrently(self._monitor_with_network_owner()) as (keeper,),
+            run_concurrently(self._monitor_with_network_owner()) as (monitor,),
         ):
-            async with run_concurrently(self._restart_requested.wait()) as (again,):
-                await until_first(waiter, keeper, again)
-            if not again.cancelled() and not waiter.done() and not keeper.done():
-                keeper.cancel()
+            async with run_concurrently(self._restart_requested.wait()) as (restart_requested,):
+                await until_first(waiter, monitor, restart_requested)
+            if not restart_requested.cancelled() and not waiter.done() and not monitor.done():
+                monitor.cancel()
                 await unbroken(self._restart(waiter))
                 return
-            if not waiter.done() and (error := await keeper):
+            if not waiter.done() and (error := await monitor):
                 exit_, state = await self._terminate(waiter), TaskState.FAILED
             else:
                 exit_ = await waiter
@@ -602,7 +602,7 @@ class Supervisor:
         """If other nodes may be sending traffic to the task, give them time to stop and the task time to respond."""
         tables = self._dependencies.tables
         proxied = tables.behind_proxy(self.task)
-        reached = proxied or tables.reached_from(self.task, besides=self._node.id)
+        reached = proxied or tables.reached_from(self.task, except_node=self._node.id)
         if self.status.state != TaskState.RUNNING or not reached:
             return
         delay = self._options.proxy_drain_delay if proxied else self._options.drain_delay
@@ -625,11 +625,18 @@ class Supervisor:
             self._restarting.exception()
             self._restarting = None
 
-    async def _terminate(self, waiter: asyncio.Future[Exit], how: StopOverrides = STOP_PER_SPEC) -> Exit:
+    async def _terminate(
+        self, waiter: asyncio.Future[Exit], overrides: StopOverrides = STOP_PER_SPEC
+    ) -> Exit:
         """Send the stop signal, then SIGKILL after the grace period, and return the exit status."""
         spec = self.task.spec.container
-        signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"
-        grace = self.grace if how.grace is None else how.grace
+        signal = (
+            overrides.signal
+            or spec.stop_signal
+            or (self.image.stop_signal if self.image else "")
+            or "SIGTERM"
+        )
+        grace = self.grace if overrides.grace is None else overrides.grace
         await self._signal(signal)
         done, _ = await asyncio.wait((waiter,), timeout=grace if grace >= 0 else None)
         while not done:
@@ -653,15 +660,15 @@ class Supervisor:
             self._retry_cleanup("delete its network namespace", lambda: self._network.detach(self.id)),
         )
 
-    async def _retry_cleanup(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _retry_cleanup(self, description: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Run a cleanup step, retrying while the machine is out of a resource. Other errors are only logged."""
         while True:
             try:
                 return await work()
             except Exception as error:  # only log the error, as `attempt` does
                 if not lacking(error):
-                    return _log.exception("task %s: cannot %s", self.id, what)
-                _log.warning("task %s: cannot %s yet: %s", self.id, what, error)
+                    return _log.exception("task %s: cannot %s", self.id, description)
+                _log.warning("task %s: cannot %s yet: %s", self.id, description, error)
             await asyncio.sleep(self._options.resource_retry_delay)
 
     def _error_fields(self, error: Reason | None) -> Mapping[str, Any]:
@@ -695,12 +702,12 @@ class Supervisor:
             self.image_ids = ()
 
 
-async def attempt(what: str, task_id: str, work: Coroutine[Any, Any, None]) -> None:
+async def attempt(description: str, task_id: str, work: Coroutine[Any, Any, None]) -> None:
     """Run a cleanup step and only log its errors, so that the task can still end. Leftovers are swept later."""
     try:
         await work
     except Exception:  # No error may crash the supervisor, which would also crash the agent.
-        _log.exception("task %s: cannot %s", task_id, what)
+        _log.exception("task %s: cannot %s", task_id, description)
 
 
 def _exit_fields(exit_: Exit, now: float) -> Mapping[str, Any]:

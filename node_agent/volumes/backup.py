@@ -68,7 +68,7 @@ class VolumeBackups:
         self._root = root
         self._trash = trash
 
-    async def save(self, jobs: Sequence[BackupJob], still: Freeze) -> Sequence[str]:
+    async def save(self, jobs: Sequence[BackupJob], freeze: Freeze) -> Sequence[str]:
         """Back up the volumes from one snapshot, and return the backup ids.
 
         The backups get the same timestamp, which identifies them as a group.
@@ -77,21 +77,23 @@ class VolumeBackups:
             for job, directory in zip(jobs, directories, strict=True):
                 # Fail before pausing containers if the repository is unreachable.
                 await self._prepare(job.repository, directory)
-            await self._mirror([(job.data, each) for job, each in zip(jobs, directories, strict=True)], still)
-            moment = datetime.now(UTC)
+            await self._mirror(
+                [(job.data, each) for job, each in zip(jobs, directories, strict=True)], freeze
+            )
+            timestamp = datetime.now(UTC)
             return [
-                await self._upload(job, each, moment) for job, each in zip(jobs, directories, strict=True)
+                await self._upload(job, each, timestamp) for job, each in zip(jobs, directories, strict=True)
             ]
 
-    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], still: Freeze) -> None:
+    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
         if not await asyncio.to_thread(disk.has_reflinks, self._root):
             need = sum([await disk.usage(data) for data, _ in volumes])
             await disk.make_space(
                 self._root, need, "the backup's temporary copy on the home node", self._trash
             )
-        await mirror(volumes, still)
+        await mirror(volumes, freeze)
 
-    async def _upload(self, job: BackupJob, directory: Path, moment: datetime) -> str:
+    async def _upload(self, job: BackupJob, directory: Path, timestamp: datetime) -> str:
         repository = job.repository
         tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
         if job.provisional and any(
@@ -102,7 +104,7 @@ class VolumeBackups:
         options = (
             "--json",
             "--force",
-            f"--time={moment:%Y-%m-%d %H:%M:%S.%f}",
+            f"--time={timestamp:%Y-%m-%d %H:%M:%S.%f}",
             *_own_series(repository),
             *tags,
         )
@@ -118,10 +120,10 @@ class VolumeBackups:
             chosen = (*_own_series(job.repository), "--group-by", "host")
             await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
 
-    async def archive(self, volumes: Mapping[str, Path], still: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
+    async def archive(self, volumes: Mapping[str, Path], freeze: Freeze) -> AsyncGenerator[tuple[str, bytes]]:
         """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""
         async with self._scratch(len(volumes)) as directories:
-            await self._mirror(list(zip(volumes.values(), directories, strict=True)), still)
+            await self._mirror(list(zip(volumes.values(), directories, strict=True)), freeze)
             for name, directory in zip(volumes, directories, strict=True):
                 async with aclosing(
                     VolumeSender(directory / MIRROR, directory / "archive").send("1")

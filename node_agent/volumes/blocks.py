@@ -79,8 +79,8 @@ def _pack_file(file: int, name: bytes, manifest: Path, out: BinaryIO) -> None:
     with _closing(os.open(manifest, os.O_RDWR | os.O_CREAT, 0o600)) as hashes:
         os.ftruncate(hashes, _blocks_in(size) * _HASH)
         for start, end, is_data in _chunks(file, size):
-            place = start // BLOCK * _HASH
-            old = os.pread(hashes, _blocks_in(end - start) * _HASH, place)
+            hash_offset = start // BLOCK * _HASH
+            old = os.pread(hashes, _blocks_in(end - start) * _HASH, hash_offset)
             if not is_data and old == bytes(len(old)):
                 continue
             data = _read_blocks(file, start, end)
@@ -90,7 +90,7 @@ def _pack_file(file: int, name: bytes, manifest: Path, out: BinaryIO) -> None:
                 for first, last in _changed_runs(old, new):
                     changed = data[first * BLOCK : min(last * BLOCK, end - start)]
                     _write_record(out, _DATA, _OFFSET.pack(start + first * BLOCK) + changed)
-                os.pwrite(hashes, joined, place)
+                os.pwrite(hashes, joined, hash_offset)
     _write_record(out, _CLOSE, json.dumps({**attributes, "checksum": checksum}).encode())
 
 
@@ -295,8 +295,8 @@ def _names(file: Path) -> Iterator[bytes]:
     with file.open("rb") as names:
         rest = b""
         while data := names.read(_CHUNK):
-            *whole, rest = (rest + data).split(b"\0")
-            yield from whole
+            *complete, rest = (rest + data).split(b"\0")
+            yield from complete
 
 
 @contextmanager

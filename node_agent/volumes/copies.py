@@ -70,9 +70,9 @@ class VolumeCopies:
     def _write(self, names: Collection[str], writer: Writer) -> None:
         for name in names:
             with suppress(FileNotFoundError):  # removed meanwhile
-                fresh = self._root / name / f"{WRITER}.new"
-                fresh.write_text(json.dumps(asdict(writer)))
-                fresh.replace(self._root / name / WRITER)
+                temporary = self._root / name / f"{WRITER}.new"
+                temporary.write_text(json.dumps(asdict(writer)))
+                temporary.replace(self._root / name / WRITER)
 
     def writer(self, name: str) -> Writer:
         """Return the volume's last writer, or an empty `Writer` if it is unknown."""
@@ -112,8 +112,8 @@ class VolumeCopies:
         for name in names:
             if name not in self._measuring and self._sizes.get(name, (-SIZE_AGE, 0))[0] + SIZE_AGE <= now:
                 self._measuring[name] = self._background.start(self._measure_one(name), f"measure {name}")
-        if waited := [work for name, work in self._measuring.items() if name in names]:
-            await asyncio.wait(waited, timeout=SIZE_TIME)
+        if pending := [work for name, work in self._measuring.items() if name in names]:
+            await asyncio.wait(pending, timeout=SIZE_TIME)
 
     async def _measure_one(self, name: str) -> None:
         """Measure a volume with `du`. Walking a large tree in this process would stall the agent."""

@@ -163,21 +163,21 @@ class PassRequest:
 
 
 @asynccontextmanager
-async def snapshot(requests: Sequence[PassRequest], still: Freeze) -> AsyncGenerator[Sequence[Pass]]:
+async def snapshot(requests: Sequence[PassRequest], freeze: Freeze) -> AsyncGenerator[Sequence[Pass]]:
     """Pause the volumes' containers once, and copy each volume's changes to a staging area on the local disk.
 
     The staged data is removed when the block is left.
     """
     async with AsyncExitStack() as stack:
-        begun = [
+        passes = [
             await stack.enter_async_context(each.sender.begin(each.number, each.since)) for each in requests
         ]
-        reflinks = [await asyncio.to_thread(disk.has_reflinks, made.work) for made in begun]
+        reflinks = [await asyncio.to_thread(disk.has_reflinks, prepared.work) for prepared in passes]
         staged: list[Pass] = []
-        async with still():
-            for each, made, clones in zip(requests, begun, reflinks, strict=True):
-                await each.sender.scan(made, each.number, each.since)
-                staged.append(await each.sender.stage(made, reflinks=clones))
+        async with freeze():
+            for each, prepared, clones in zip(requests, passes, reflinks, strict=True):
+                await each.sender.scan(prepared, each.number, each.since)
+                staged.append(await each.sender.stage(prepared, reflinks=clones))
         yield staged
 
 
@@ -200,34 +200,36 @@ class VolumeSender:
         return bool(number) and self.list_of(number).exists()
 
     async def send(
-        self, number: str, since: str = "", still: Freeze | None = None, *, in_use: bool = True
+        self, number: str, since: str = "", freeze: Freeze | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Piece]:
         """Prepare the transfer `number` and yield its data in chunks. See `prepare_pass` for the arguments."""
         async with (
-            self.prepare_pass(number, since, still, in_use=in_use) as made,
-            aclosing(self.pieces(made)) as pieces,
+            self.prepare_pass(number, since, freeze, in_use=in_use) as prepared,
+            aclosing(self.pieces(prepared)) as pieces,
         ):
             async for piece in pieces:
                 yield piece
 
     @asynccontextmanager
     async def prepare_pass(
-        self, number: str, since: str = "", still: Freeze | None = None, *, in_use: bool = True
+        self, number: str, since: str = "", freeze: Freeze | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
         """Prepare the transfer `number`, which the caller then sends inside the block.
 
         It contains all files, or only the changes since the start of the earlier transfer `since`. With
-        `still`, the containers are paused for a consistent snapshot. `in_use` means that a container may
+        `freeze`, the containers are paused for a consistent snapshot. `in_use` means that a container may
         write to the volume meanwhile. Raises Conflict when `since` is unknown, and Invalid when a file cannot
         be read.
         """
-        if still is not None:
-            async with snapshot([PassRequest(sender=self, number=number, since=since)], still) as (made,):
-                yield made
+        if freeze is not None:
+            async with snapshot([PassRequest(sender=self, number=number, since=since)], freeze) as (
+                prepared,
+            ):
+                yield prepared
             return
-        async with self.begin(number, since, in_use=in_use) as made:
-            await self.scan(made, number, since)
-            yield replace(made, began=(self._notes / f"{number}.start").stat().st_mtime_ns)
+        async with self.begin(number, since, in_use=in_use) as prepared:
+            await self.scan(prepared, number, since)
+            yield replace(prepared, began=(self._notes / f"{number}.start").stat().st_mtime_ns)
 
     @asynccontextmanager
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
@@ -255,48 +257,52 @@ class VolumeSender:
         finally:
             await asyncio.to_thread(self._drop, obsolete, work)
 
-    async def scan(self, made: Pass, number: str, since: str) -> None:
+    async def scan(self, prepared: Pass, number: str, since: str) -> None:
         """List the volume, and write the names of the files to send."""
         old, start = self.list_of(since) if since else "", self._notes / f"{since}.start"
         await shell(
-            _SCAN, self._data, made.work, self.list_of(number), old, start, "1" if self._blocks else ""
+            _SCAN, self._data, prepared.work, self.list_of(number), old, start, "1" if self._blocks else ""
         )
 
-    async def stage(self, made: Pass, *, reflinks: bool) -> Pass:
+    async def stage(self, prepared: Pass, *, reflinks: bool) -> Pass:
         """Copy the changed files to the staging area, so that the paused containers can resume.
 
         Raises Invalid if that would fill the disk.
         """
-        staged, clones = made.work / "staged", made.work / "clones"
-        cloned = reflinks and made.manifests is not None
+        staged, clones = prepared.work / "staged", prepared.work / "clones"
+        cloned = reflinks and prepared.manifests is not None
         if cloned:
-            await clone_large_files(made, clones)
-        async with aclosing(self._stream(replace(made, manifests=None) if cloned else made)) as stream:
+            await clone_large_files(prepared, clones)
+        async with aclosing(
+            self._stream(replace(prepared, manifests=None) if cloned else prepared)
+        ) as stream:
             with staged.open("wb") as file:
                 async for data in stream:
                     if file.tell() >= SMALL_STAGE:
-                        disk.require_space(made.work, len(data), "the volume's snapshot on its home node")
+                        disk.require_space(prepared.work, len(data), "the volume's snapshot on its home node")
                     await asyncio.to_thread(file.write, data)
-        return replace(made, source=clones, staged=staged, manifests=made.manifests if cloned else None)
+        return replace(
+            prepared, source=clones, staged=staged, manifests=prepared.manifests if cloned else None
+        )
 
-    async def pieces(self, made: Pass) -> AsyncGenerator[Piece]:
+    async def pieces(self, prepared: Pass) -> AsyncGenerator[Piece]:
         """Yield the data of a prepared transfer in chunks."""
-        if made.gone is not None:
-            async for data in _read(made.gone):
+        if prepared.gone is not None:
+            async for data in _read(prepared.gone):
                 yield GONE, data
-        async with aclosing(self._stream(made)) as stream:
+        async with aclosing(self._stream(prepared)) as stream:
             async for data in stream:
                 yield TAR, data
 
-    async def _stream(self, made: Pass) -> AsyncGenerator[bytes]:
-        async with self._packing(made) as process:
+    async def _stream(self, prepared: Pass) -> AsyncGenerator[bytes]:
+        async with self._packing(prepared) as process:
             assert process.stdout is not None, "stdout is a pipe"
             while data := await process.stdout.read(CHUNK):
                 yield data
 
-    async def write(self, made: Pass, to: Stream) -> None:
+    async def write(self, prepared: Pass, to: Stream) -> None:
         """Write the transfer's stream to a pipe or a file."""
-        async with self._packing(made, to):
+        async with self._packing(prepared, to):
             pass
 
     def _drop(self, number: str, *others: Path) -> None:
@@ -325,54 +331,60 @@ class VolumeSender:
 
     @asynccontextmanager
     async def _packing(
-        self, made: Pass, to: Stream | None = None
+        self, prepared: Pass, to: Stream | None = None
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
         """Run the subprocesses that write a transfer's stream.
 
         A file that changes meanwhile is not an error, but an unreadable file is.
         """
-        blocks = block_program("pack", made.source, made.work, made.manifests) if made.manifests else ()
-        if made.staged is not None:
-            async with running((*blocks, "cat", str(made.staged)), asyncio.subprocess.DEVNULL, to) as cat:
+        blocks = (
+            block_program("pack", prepared.source, prepared.work, prepared.manifests)
+            if prepared.manifests
+            else ()
+        )
+        if prepared.staged is not None:
+            async with running((*blocks, "cat", str(prepared.staged)), asyncio.subprocess.DEVNULL, to) as cat:
                 yield cat
                 await wait_for_success(cat)
             return
         chosen = ("--no-recursion", "--null", "--verbatim-files-from", "--files-from=-")
-        with (made.work / "names").open("rb") as names:
+        with (prepared.work / "names").open("rb") as names:
             async with (
                 jailed(
-                    made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to, after=blocks
+                    prepared.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to, after=blocks
                 ) as tar,
-                run_concurrently(wait_for_success(tar, (0, 1), partial(_unreadable_error, made))) as (end,),
+                run_concurrently(wait_for_success(tar, (0, 1), partial(_unreadable_error, prepared))) as (
+                    end,
+                ),
             ):
                 yield tar
                 await end
 
 
-async def clone_large_files(made: Pass, target: Path) -> None:
+async def clone_large_files(prepared: Pass, target: Path) -> None:
     """Reflink the large files that are to be sent into another tree on the same file system."""
     target.mkdir(mode=0o700, exist_ok=True)
-    if (made.work / "large").stat().st_size:
-        await output(*block_program("clone", made.source, made.work / "large", target))
+    if (prepared.work / "large").stat().st_size:
+        await output(*block_program("clone", prepared.source, prepared.work / "large", target))
 
 
-def _unreadable_error(made: Pass, line: bytes) -> str:
+def _unreadable_error(prepared: Pass, line: bytes) -> str:
     """Return an error message if a line of tar's output reports an unreadable file that the next transfer
     will not send again, and "" otherwise.
     """
     if not (found := _UNREADABLE_FILE.fullmatch(line)):
         return ""
-    name, why = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
-    if made.began is not None:
+    name, reason = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
+    if prepared.began is not None:
         try:
-            if (made.source / os.fsdecode(name)).lstat().st_ctime_ns > made.began:
+            if (prepared.source / os.fsdecode(name)).lstat().st_ctime_ns > prepared.began:
                 return ""
         except (FileNotFoundError, NotADirectoryError):
             return ""
         except OSError:
             pass
-    how = f": {why.decode()}" if why else " to its end"
-    return f"{os.fsdecode(os.path.normpath(name))} cannot be read{how}"
+    detail = f": {reason.decode()}" if reason else " to its end"
+    return f"{os.fsdecode(os.path.normpath(name))} cannot be read{detail}"
 
 
 class VolumeReceiver:
@@ -461,7 +473,7 @@ async def clone_links(source: Path, target: Path) -> None:
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
 
 
-async def mirror(volumes: Sequence[tuple[Path, Path]], still: Freeze) -> None:
+async def mirror(volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
     """Make a local copy of each volume from one consistent snapshot.
 
     `volumes` holds pairs of a volume's data directory and an empty directory on the same file system; the
@@ -470,26 +482,26 @@ async def mirror(volumes: Sequence[tuple[Path, Path]], still: Freeze) -> None:
     """
     senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
     for sender, (_, directory) in zip(senders, volumes, strict=True):
-        async with sender.prepare_pass("1") as made:
-            await _receive_locally(sender, made, directory)
+        async with sender.prepare_pass("1") as prepared:
+            await _receive_locally(sender, prepared, directory)
     async with snapshot(
-        [PassRequest(sender=each, number="2", since="1") for each in senders], still
+        [PassRequest(sender=each, number="2", since="1") for each in senders], freeze
     ) as passes:
-        for sender, made, (_, directory) in zip(senders, passes, volumes, strict=True):
-            await _receive_locally(sender, made, directory)
+        for sender, prepared, (_, directory) in zip(senders, passes, volumes, strict=True):
+            await _receive_locally(sender, prepared, directory)
 
 
-async def _receive_locally(sender: VolumeSender, made: Pass, directory: Path) -> None:
+async def _receive_locally(sender: VolumeSender, prepared: Pass, directory: Path) -> None:
     """Apply a received transfer to `<directory>/volume`. With reflinks, large files are cloned and never read."""
     receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
-    await receiver.prepare(whole=made.whole)
-    if made.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
-        (made.work / "gone").replace(receiver.gone)
+    await receiver.prepare(whole=prepared.whole)
+    if prepared.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
+        (prepared.work / "gone").replace(receiver.gone)
         await receiver.remove()
-        await clone_large_files(made, directory / MIRROR)
+        await clone_large_files(prepared, directory / MIRROR)
         for done in ("gone", "large"):
-            (made.work / done).write_bytes(b"")
-    async with aclosing(sender.pieces(made)) as pieces:
+            (prepared.work / done).write_bytes(b"")
+    async with aclosing(sender.pieces(prepared)) as pieces:
         await receiver.receive(pieces, whole=False)
 
 

@@ -140,8 +140,10 @@ async def _create_spare(socket: str, name: str, spare: str) -> Path:
 
     Raises Conflict if the name belongs to an unrelated volume.
     """
-    made = await dockerd.call(socket, "POST", "/volumes/create", {"Name": spare, "Labels": {KEPT_OF: name}})
-    if (made.get("Labels") or {}).get(KEPT_OF) != name:
+    created = await dockerd.call(
+        socket, "POST", "/volumes/create", {"Name": spare, "Labels": {KEPT_OF: name}}
+    )
+    if (created.get("Labels") or {}).get(KEPT_OF) != name:
         raise Conflict(f"Docker already has a volume {spare}, which was not made for {name}")
     await _require_unused(socket, spare)
     return await _directory(socket, spare)

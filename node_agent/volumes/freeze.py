@@ -94,10 +94,10 @@ class VolumeFreezer:
         async with AsyncExitStack() as stack:
             for task in sorted(tasks):
                 await stack.enter_async_context(self._locks.setdefault(task, asyncio.Lock()))
-            for having, before, after in hooks:
-                await self._run(having, before, "before")
-                stack.push_async_callback(self._run, having, after, "after")
-            began, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
+            for hooked, before, after in hooks:
+                await self._run(hooked, before, "before")
+                stack.push_async_callback(self._run, hooked, after, "after")
+            started_at, limit = time.monotonic(), asyncio.timeout(MAX_PAUSE)
             try:
                 async with self._frozen(tasks, users), limit:
                     yield
@@ -108,7 +108,7 @@ class VolumeFreezer:
                     f"the snapshot would freeze the services for more than {MAX_PAUSE:.0f} s: keep the node's volumes "
                     "on XFS or btrfs, where large files are cloned"
                 ) from None
-            report(time.monotonic() - began)
+            report(time.monotonic() - started_at)
 
     def _tasks(self, name: str) -> tuple[str, ...]:
         return tuple(self._worker.run_of(user) or user for user in self._users(name))

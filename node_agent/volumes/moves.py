@@ -122,7 +122,9 @@ class VolumeMoves:
         ]
         durations: list[float] = []
         async with snapshot(requests, self.hold(hooks, durations.append)) as passes:
-            self._snapshots.update(((name, number), made) for name, made in zip(since, passes, strict=True))
+            self._snapshots.update(
+                ((name, number), prepared) for name, prepared in zip(since, passes, strict=True)
+            )
             try:
                 yield sum(durations)
             finally:
@@ -134,7 +136,7 @@ class VolumeMoves:
         name: str,
         number: str,
         since: str,
-        still: FreezeHooks | None = None,
+        freeze_hooks: FreezeHooks | None = None,
         *,
         to: Target | None = None,
         blocks: bool = False,
@@ -143,28 +145,28 @@ class VolumeMoves:
         """Send one transfer of a volume directly to the node `to`, or yield its chunks for the manager to
         relay if that node is unreachable.
 
-        With `staged`, the data comes from the snapshot that `snapshot` prepared. With `still`, a snapshot of
+        With `staged`, the data comes from the snapshot that `snapshot` prepared. With `freeze_hooks`, a snapshot of
         only this volume is taken. Otherwise the data is read from the live volume. Raises NotFound.
         """
         sender = self._sender(name, blocks=blocks)
         if not staged:
-            hold = None if still is None else self.hold({name: still})
-            making = sender.prepare_pass(number, since, hold, in_use=bool(self._users(name)))
+            hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
+            preparing = sender.prepare_pass(number, since, hold, in_use=bool(self._users(name)))
         elif (name, number) in self._snapshots:
-            making = nullcontext(self._snapshots[name, number])
+            preparing = nullcontext(self._snapshots[name, number])
         else:
             raise Unavailable(f"the snapshot of volume {name} was released before it was sent")
         connection = None
         if to is not None and self.direct is not None:
             connection = await self.direct.connect(to, name, number)
         if connection is None:
-            async with making as made, aclosing(sender.pieces(made)) as pieces:
+            async with preparing as prepared, aclosing(sender.pieces(prepared)) as pieces:
                 async for piece in pieces:
                     yield piece
         elif self.direct is not None:
             with connection, suppress(Unavailable):  # the receiver reports the cause
-                async with making as made:
-                    await self.direct.send(connection, sender, made)
+                async with preparing as prepared:
+                    await self.direct.send(connection, sender, prepared)
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Freeze:
         """Return a function that pauses the containers which use these volumes; see `VolumeFreezer.hold`."""
@@ -390,8 +392,8 @@ class VolumeMoves:
 
     def _keep_as_volume(self, name: str, data: Path) -> str:
         """Turn replaced data into a separate volume, and return its name."""
-        moment = datetime.fromtimestamp(self._clock.now(), UTC)
-        kept = f"{name[:200]}.kept-{moment:%Y%m%d-%H%M%S}"
+        now = datetime.fromtimestamp(self._clock.now(), UTC)
+        kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}"
         (self._root / kept).mkdir()
         data.rename(self._root / kept / "_data")
         with suppress(FileNotFoundError):  # no task on this node has written to the volume

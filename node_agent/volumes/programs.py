@@ -94,19 +94,19 @@ async def running(
 async def wait_for_success(
     process: asyncio.subprocess.Process,
     accepted: Collection[int] = (0,),
-    wrong: Callable[[bytes], str] = lambda line: "",
+    error_in_line: Callable[[bytes], str] = lambda line: "",
     conflict: int | None = None,
 ) -> None:
     """Wait for a process, and raise Invalid with its last error lines if its exit code is not in `accepted`.
 
-    Also raises Invalid if the function `wrong` returns a message for one of its error lines. The exit code
+    Also raises Invalid if the function `error_in_line` returns a message for one of its error lines. The exit code
     `conflict` raises Conflict instead.
     """
     assert process.stderr is not None, "stderr is a pipe"
     last, reason = deque[bytes](maxlen=3), ""
     async for line in process.stderr:
         last.append(line)
-        reason = reason or wrong(line)
+        reason = reason or error_in_line(line)
     if await process.wait() not in accepted or reason:
         message = "; ".join(line.decode(errors="replace").strip() for line in last)
         error = Conflict if process.returncode == conflict else Invalid

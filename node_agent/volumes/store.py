@@ -118,15 +118,15 @@ class VolumeStore:
 
     def _write(self, volume: LocalVolume) -> None:
         record = self._root / check_name(volume.name) / _RECORD
-        fresh = record.with_name(_RECORD + ".new")
-        fresh.write_text(json.dumps(asdict(volume)))
-        fresh.replace(record)
+        temporary = record.with_name(_RECORD + ".new")
+        temporary.write_text(json.dumps(asdict(volume)))
+        temporary.replace(record)
 
     def attach(self, volume: LocalVolume) -> Path:
         """Return the directory with the volume's content, mounting it first if it has an external source."""
         data = self.data(volume.name)
-        elsewhere = volume.options.get("device") or volume.options.get("type")
-        if elsewhere and not _is_mounted(data):
+        is_external = volume.options.get("device") or volume.options.get("type")
+        if is_external and not _is_mounted(data):
             _mount_device(volume, data)
         return data
 

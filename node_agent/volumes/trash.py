@@ -188,10 +188,10 @@ class Trash:
                 return
             self._evict(entry, "the disk is short of space")
 
-    def _evict(self, entry: TrashEntry, why: str) -> None:
+    def _evict(self, entry: TrashEntry, reason: str) -> None:
         with suppress(NotFound):  # restored or deleted meanwhile
             self.delete(entry.id)
-            log.warning("deleted %s (%s) from the trash: %s", entry.id, entry.origin or entry.name, why)
+            log.warning("deleted %s (%s) from the trash: %s", entry.id, entry.origin or entry.name, reason)
 
     def _unmeasured(self) -> list[TrashEntry]:
         return [entry for id in self._names() if _ID.match(id) and (entry := self._read(id)) is not None]
@@ -212,26 +212,26 @@ class Trash:
 
         An entry whose record was damaged by a power cut is still returned.
         """
-        place = self._directory / id
+        directory = self._directory / id
         with suppress(OSError, ValueError, TypeError):
-            return replace(TrashEntry(**json.loads((place / _RECORD).read_bytes())), id=id)
+            return replace(TrashEntry(**json.loads((directory / _RECORD).read_bytes())), id=id)
         with suppress(FileNotFoundError):
-            return TrashEntry(id=id, reason="unknown", trashed=place.stat().st_mtime)
+            return TrashEntry(id=id, reason="unknown", trashed=directory.stat().st_mtime)
         return None
 
     def _with_size(self, entry: TrashEntry) -> TrashEntry:
         if entry.size is not None:
             return entry
-        place = self._directory / entry.id
-        command = ("du", "--summarize", "--one-file-system", "--block-size=1", os.fspath(place))
+        directory = self._directory / entry.id
+        command = ("du", "--summarize", "--one-file-system", "--block-size=1", os.fspath(directory))
         output = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False).stdout
         entry = replace(entry, size=int(output.partition(b"\t")[0] or 0))
         with self._lock, suppress(OSError):  # gone, or a full disk: it is measured again
-            _write(place, entry)
+            _write(directory, entry)
         return entry
 
 
 def _write(directory: Path, entry: TrashEntry) -> None:
-    fresh = directory / f"{_RECORD}.new"
-    fresh.write_text(json.dumps(asdict(entry)))
-    fresh.replace(directory / _RECORD)
+    temporary = directory / f"{_RECORD}.new"
+    temporary.write_text(json.dumps(asdict(entry)))
+    temporary.replace(directory / _RECORD)

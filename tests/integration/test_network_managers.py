@@ -48,7 +48,7 @@ async def test_containers_do_not_reach_the_managers_ports(lab: Lab) -> None:
             for enter in (machine.inside, lab.in_outside):
                 lab.on_close(enter(lambda port=port, host=host: Echo("open", port, host)).close)
     places = [f"{OUTSIDE}:2378", f"[{OUTSIDE6}]:2378", "manager.example:2378"]
-    await machine.call("guard", manager_ports(places, (2377, 2378), here=False))
+    await machine.call("guard", manager_ports(places, (2377, 2378), is_manager=False))
     await machine.call("apply", tables(net), (), by_id(web, bare))
     await machine.call("attach_many", [web, bare])
 
@@ -64,7 +64,7 @@ async def test_containers_do_not_reach_the_managers_ports(lab: Lab) -> None:
     everywhere = [OUTSIDE, machine.addr, OUTSIDE6, HERE6, f"bare {OUTSIDE}", f"bare {machine.addr}"]
     assert reached(2400) == everywhere
     assert reached(2377) == [machine.addr, HERE6, f"bare {machine.addr}"], "this machine is no manager yet"
-    await machine.call("guard", manager_ports(places, (2377, 2378), here=True))
+    await machine.call("guard", manager_ports(places, (2377, 2378), is_manager=True))
     assert (reached(2377), reached(2400)) == ([], everywhere)
-    await machine.call("guard", manager_ports([], (2377, 2378), here=False))
+    await machine.call("guard", manager_ports([], (2377, 2378), is_manager=False))
     assert reached(2377) == everywhere

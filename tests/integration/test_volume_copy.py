@@ -234,4 +234,4 @@ async def test_an_unreadable_file_fails_the_copy(damaged: Path, tmp_path: Path, 
         VolumeReceiver(tmp_path / "there", tmp_path),
     )
     with pytest.raises(Invalid, match="bad cannot be read"):
-        await receiver.receive(sender.send("1", still=None if in_use else still), whole=True)
+        await receiver.receive(sender.send("1", freeze=None if in_use else still), whole=True)

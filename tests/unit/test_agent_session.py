@@ -198,7 +198,7 @@ async def agent(
 
     session = Session(
         worker=worker,
-        answerer=Answerer(),
+        request_handler=Answerer(),
         outbox=outbox,
         managers=["m1"],
         tls=lambda: TLS(b""),

@@ -163,9 +163,9 @@ class _Translator:
             )
         if number is not None:
             return stage_name(number), number
-        place = self._request.additional_contexts.get(name, "docker-image://")
+        location = self._request.additional_contexts.get(name, "docker-image://")
         return (
-            self._image(name, self._platform, "files").id if place.startswith("docker-image://") else name
+            self._image(name, self._platform, "files").id if location.startswith("docker-image://") else name
         ), None
 
     def _mount_input(self, name: str, path: str) -> tuple[str, str]:
@@ -180,12 +180,12 @@ class _Translator:
         """Add the deferred instructions (VOLUME, EXPOSE, ONBUILD) and the request's labels to the last stage.
 
         buildah 1.28 discards what RUN writes below a VOLUME. It also forgets `--label` if the last step is cached."""
-        late = (
+        final_steps = (
             [f"VOLUME {json.dumps([stage.quote(path) for path in stage.volumes])}"] if stage.volumes else []
         )
-        late += [f"EXPOSE {' '.join(stage.ports)}"] if stage.ports and self._ports_last else []
-        late += [f"ONBUILD {_trigger(each)}" for each in stage.triggers]
-        stage.steps += [Step(line, line) for line in late]
+        final_steps += [f"EXPOSE {' '.join(stage.ports)}"] if stage.ports and self._ports_last else []
+        final_steps += [f"ONBUILD {_trigger(each)}" for each in stage.triggers]
+        stage.steps += [Step(line, line) for line in final_steps]
         labels = sorted(self._request.labels.items())
         if any("\n" in key + value for key, value in labels):
             stage.arguments[_NEWLINE] = self.passed[_NEWLINE] = "\n"

@@ -67,8 +67,8 @@ def plan_task(
             raise Unavailable(
                 f"task {task.id}: the configuration of network {attachment.network_id} has not arrived on this node yet"
             )
-    ways_out = {v4: default_route(task, tables, v4=v4) for v4 in (True, False)}
-    way_in = default_route(task, tables, published=True)
+    outbound = {v4: default_route(task, tables, v4=v4) for v4 in (True, False)}
+    inbound = default_route(task, tables, published=True)
     taken = {spec.interface_name for spec in task.spec.networks if spec.interface_name}
     names = (name for name in (f"eth{number}" for number in range(1000)) if name not in taken)
     interfaces: list[Interface] = []
@@ -79,14 +79,14 @@ def plan_task(
             attachment,
             network,
             plans[attachment.network_id],
-            [v4 for v4, carrier in ways_out.items() if carrier == position],
-            answers=network.spec.ingress or position == way_in != ways_out[True],
+            [v4 for v4, route_position in outbound.items() if route_position == position],
+            answers_ports=network.spec.ingress or position == inbound != outbound[True],
         )
         # Use the same prefix lengths as Docker.
-        more = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in requested.link_local)
+        link_local = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in requested.link_local)
         interface = replace(
             made,
-            addresses=(*made.addresses, *(a for a in more if network.spec.enable_ipv6 or is_v4(a))),
+            addresses=(*made.addresses, *(a for a in link_local if network.spec.enable_ipv6 or is_v4(a))),
             name=requested.interface_name or next(names),
             index=position + 2,
         )
@@ -102,19 +102,19 @@ def _interface(
     attachment: NetworkAttachment,
     network: Network,
     plan: NetworkPlan,
-    carries: Sequence[bool],
+    default_routes: Sequence[bool],
     *,
-    answers: bool,
+    answers_ports: bool,
 ) -> Interface:
     """Plan the interface for one network attachment, without its name and index.
 
-    `carries` lists the address families whose default route uses this interface (True for IPv4, False for
-    IPv6). With `answers`, packets from the interface's own addresses also leave through it.
+    `default_routes` lists the address families whose default route uses this interface (True for IPv4, False for
+    IPv6). With `answers_ports`, packets from the interface's own addresses also leave through it.
     """
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     addresses = tuple(a for a in attachment.addresses if network.spec.enable_ipv6 or is_v4(a))
     source_gateways: tuple[tuple[str, str], ...] = ()
-    if answers and (own := v4_addresses(gateways)):
+    if answers_ports and (own := v4_addresses(gateways)):
         source_gateways = tuple((address, own[0]) for address in v4_addresses(addresses))
     return Interface(
         name="",
@@ -123,7 +123,7 @@ def _interface(
         mac=attachment.mac_address or (task_mac(addresses[0]) if addresses else ""),
         mtu=plan.mtu,
         addresses=addresses,
-        gateways=tuple(gateway for gateway in gateways if is_v4(gateway) in carries),
+        gateways=tuple(gateway for gateway in gateways if is_v4(gateway) in default_routes),
         source_gateways=source_gateways,
         lan=plan.lan,
     )
@@ -170,16 +170,16 @@ def default_route(
 
 def _has_default_route(network: Network, *, v4: bool) -> bool:
     """Return whether the network can provide a default route for the family. The ingress network has only IPv4."""
-    there = v4 or (network.spec.enable_ipv6 and not network.spec.ingress)
+    has_family = v4 or (network.spec.enable_ipv6 and not network.spec.ingress)
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
-    return there and not network.spec.internal and any(is_v4(gateway) is v4 for gateway in gateways)
+    return has_family and not network.spec.internal and any(is_v4(gateway) is v4 for gateway in gateways)
 
 
-def links(task: Task, plan: TaskPlan, places: Sequence[str]) -> Mapping[int, Interface]:
-    """Return the interfaces of a reconnected task, keyed by the position of their networks in `places`."""
+def links(task: Task, plan: TaskPlan, order: Sequence[str]) -> Mapping[int, Interface]:
+    """Return the interfaces of a reconnected task, keyed by the position of their networks in `order`."""
     found: dict[int, Interface] = {}
     for attachment, interface in zip(task.networks, plan.interfaces, strict=True):
-        position = places.index(attachment.network_id)
+        position = order.index(attachment.network_id)
         name = attachment_spec(task, attachment.network_id).interface_name or f"eth{position}"
         found[position] = replace(interface, name=name, index=position + 2)
     return found

@@ -21,26 +21,26 @@ class ManagerPorts:
     """Whether this node is a manager. If so, the ports are blocked on all its addresses."""
 
 
-def manager_ports(managers: Iterable[str], ports: Iterable[int], *, here: bool) -> ManagerPorts:
+def manager_ports(managers: Iterable[str], ports: Iterable[int], *, is_manager: bool) -> ManagerPorts:
     """Build ManagerPorts from `host:port` strings. Host names are skipped, because rules can match only IP
     addresses."""
     found: set[str] = set()
-    for place in managers:
+    for manager in managers:
         with suppress(ValueError):
-            found.add(str(ipaddress.ip_address(place.rpartition(":")[0].strip("[]"))))
-    return ManagerPorts(addresses=frozenset(found), ports=tuple(sorted(ports)), here=here)
+            found.add(str(ipaddress.ip_address(manager.rpartition(":")[0].strip("[]"))))
+    return ManagerPorts(addresses=frozenset(found), ports=tuple(sorted(ports)), here=is_manager)
 
 
 def block_manager_ports(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
     """Return the plan with these ports blocked for containers, both on other machines and on this one."""
     own = {str(port): "" for port in managers.ports} if managers.here else {}
-    there: dict[bool, dict[str, str]] = {True: {}, False: {}}
+    blocked: dict[bool, dict[str, str]] = {True: {}, False: {}}
     for address in sorted(managers.addresses):
-        there[":" in address].update({f"{address} . {port}": "" for port in managers.ports})
+        blocked[":" in address].update({f"{address} . {port}": "" for port in managers.ports})
     return replace(
         plan,
         host=plan.host.with_elements(managers=own),
         host6=plan.host6.with_elements(managers=own),
-        fabric=plan.fabric.with_elements(managers=there[False]),
-        fabric6=plan.fabric6.with_elements(managers=there[True]),
+        fabric=plan.fabric.with_elements(managers=blocked[False]),
+        fabric6=plan.fabric6.with_elements(managers=blocked[True]),
     )

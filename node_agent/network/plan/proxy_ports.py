@@ -25,8 +25,8 @@ def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[
         raise Unavailable(f"the proxy can reach {_COUNT} task ports, and the domains have {len(wanted)}")
     ports = {endpoint: port for endpoint, port in known.items() if endpoint in wanted}
     used, last = set(ports.values()), next(reversed(list(known.values())), _FIRST - 1)
-    in_turn = (_FIRST + (last - _FIRST + step) % _COUNT for step in range(1, _COUNT + 1))
-    free = (port for port in in_turn if port not in used)
+    candidates = (_FIRST + (last - _FIRST + step) % _COUNT for step in range(1, _COUNT + 1))
+    free = (port for port in candidates if port not in used)
     ports.update(zip(sorted(each for each in wanted if each not in ports), free, strict=False))
     return ports
 

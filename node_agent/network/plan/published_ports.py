@@ -58,10 +58,10 @@ def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) 
         if not any(attachment.network_id in ingress for attachment in task.networks):
             continue
         known = all(attachment.network_id in tables for attachment in task.networks)
-        way_in = default_route(task, tables, published=True) if known else None
-        if way_in is None:
+        inbound = default_route(task, tables, published=True) if known else None
+        if inbound is None:
             continue
-        own = v4_addresses(task.networks[way_in].addresses)
+        own = v4_addresses(task.networks[inbound].addresses)
         for attachment in task.networks:
             if own and attachment.network_id in ingress:
                 found.update(dict.fromkeys(v4_addresses(attachment.addresses), own[0]))
@@ -101,10 +101,12 @@ def servers6(
     for task in tasks:
         if not task.endpoint.ports or any(each.network_id not in tables for each in task.networks):
             continue
-        ways = [default_route(task, tables, v4=v4, published=True) for v4 in (True, False)]
-        if ways[1] != default_route(task, tables, v4=False):
+        positions = [default_route(task, tables, v4=v4, published=True) for v4 in (True, False)]
+        if positions[1] != default_route(task, tables, v4=False):
             continue
-        four, six = (task.networks[way].addresses if way is not None else () for way in ways)
+        four, six = (
+            task.networks[position].addresses if position is not None else () for position in positions
+        )
         own = host_mode.get(task.id) or next(iter(v4_addresses(four)), "")
         own6 = next((cidr.partition("/")[0] for cidr in six if not is_v4(cidr)), "")
         if own and own6:
@@ -244,8 +246,8 @@ def published_address(task: Task, tables: Mapping[str, NetworkTable], local_addr
     """Return the task address that host-mode ports forward to. Raises Invalid if none of its networks is reachable."""
     if not task.networks and local_address:
         return local_address
-    way_in = default_route(task, tables, published=True)
-    if way_in is not None and (own := v4_addresses(task.networks[way_in].addresses)):
+    inbound = default_route(task, tables, published=True)
+    if inbound is not None and (own := v4_addresses(task.networks[inbound].addresses)):
         return own[0]
     raise Invalid(
         f"task {task.id}: a port in host mode needs a network that is not internal; "

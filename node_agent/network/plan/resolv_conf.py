@@ -50,13 +50,13 @@ def parse_resolv(text: str) -> ResolvConf:
     search: tuple[str, ...] = ()
     options: list[str] = []
     for line in text.splitlines():
-        words = line.split()
-        if len(words) < 2 or words[0][0] in "#;":
+        fields = line.split()
+        if len(fields) < 2 or fields[0][0] in "#;":
             continue
-        if words[0] == "nameserver":
-            servers.append(words[1])
-        elif words[0] in ("search", "domain"):
-            search = tuple(words[1:])
-        elif words[0] == "options":
-            options += words[1:]
+        if fields[0] == "nameserver":
+            servers.append(fields[1])
+        elif fields[0] in ("search", "domain"):
+            search = tuple(fields[1:])
+        elif fields[0] == "options":
+            options += fields[1:]
     return ResolvConf(nameservers=tuple(servers), search=search, options=tuple(options))

@@ -117,12 +117,12 @@ def _linux(context: Context, cgroups_path: str) -> Json:
     if nodes:
         linux["devices"] = [device_entry(path, node) for path, node, _ in nodes]
     security = context.security
-    for name, own, usual in (
+    for name, own, default in (
         ("maskedPaths", security.masked, MASKED),
         ("readonlyPaths", security.read_only, READ_ONLY),
     ):
         if own is not None or not security.unmasked:
-            linux[name] = list(usual if own is None else own)
+            linux[name] = list(default if own is None else own)
     propagation = root_propagation(context.launch.mounts)
     if propagation:
         linux["rootfsPropagation"] = propagation

@@ -93,16 +93,16 @@ def environment(launch: Launch) -> tuple[str, ...]:
 
 
 def _oom_score_adj(context: Context) -> int:
-    wanted, least = context.spec.oom_score_adj, context.host.oom_score_adj_min
+    wanted, minimum = context.spec.oom_score_adj, context.host.oom_score_adj_min
     if not -1000 <= wanted <= 1000:
         raise Invalid(f"oom_score_adj: {wanted} is out of range: write a number from -1000 to 1000")
-    if wanted >= least:
+    if wanted >= minimum:
         return wanted
     if wanted != 0:
         context.warnings.append(
-            f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: using {least}"
+            f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: using {minimum}"
         )
-    return least
+    return minimum
 
 
 def _rlimits(context: Context) -> list[Json]:
@@ -118,14 +118,14 @@ def _rlimits(context: Context) -> list[Json]:
             raise Invalid(
                 f"ulimits.{limit.name}: the soft limit {limit.soft} is above the hard one {limit.hard}"
             )
-        most = None if context.host.hard_limits is None else context.host.hard_limits.get(name)
-        if most is not None and hard > most:
+        maximum = None if context.host.hard_limits is None else context.host.hard_limits.get(name)
+        if maximum is not None and hard > maximum:
             if limit not in DEFAULT_LIMITS:
                 context.warnings.append(
-                    f"ulimits.{limit.name}: the agent may not raise its own hard limit {most} (no "
-                    f"CAP_SYS_RESOURCE): using {most} instead of {_format_limit(hard)}"
+                    f"ulimits.{limit.name}: the agent may not raise its own hard limit {maximum} (no "
+                    f"CAP_SYS_RESOURCE): using {maximum} instead of {_format_limit(hard)}"
                 )
-            hard, soft = most, min(soft, most)
+            hard, soft = maximum, min(soft, maximum)
         result.append({"type": name, "hard": hard, "soft": soft})
     return result
 
