@@ -185,7 +185,7 @@ def main() -> None:
         with (directory / "large").open("wb") as large:
             for _ in range(LARGE >> 20 if any("cp" in each for each in wanted) else 0):
                 large.write(os.urandom(1 << 20))
-        sides = [_there(stack, directory), _here(stack, directory)]
+        sides = [_start_dockerd(stack, directory), _start_pyswarm(stack, directory)]
         for side in sides:
             _prepare(side, wanted)
         _settled(sides)
@@ -197,7 +197,7 @@ def main() -> None:
             _show(name, *sides)
 
 
-def _there(stack: ExitStack, directory: Path) -> Side:
+def _start_dockerd(stack: ExitStack, directory: Path) -> Side:
     place = directory / "there"
     inside = stack.enter_context(namespace("bench-docker"))
     address = stack.enter_context(dockerd(place, inside))
@@ -209,7 +209,7 @@ def _there(stack: ExitStack, directory: Path) -> Side:
     return _side("dockerd", Engine(address, 18080, inside), directory / "client-there", str(place))
 
 
-def _here(stack: ExitStack, directory: Path) -> Side:
+def _start_pyswarm(stack: ExitStack, directory: Path) -> Side:
     cluster = Cluster(directory / "here")
     cluster.init()
     stack.callback(cluster.leave)
@@ -226,8 +226,8 @@ def _show(name: str, there: Side, here: Side) -> None:
     theirs, ours = (1000 * statistics.median(side.seconds[name]) for side in (there, here))
     used = [1000 * statistics.mean(side.cpu[name]) for side in (there, here)]
     ratio = statistics.median(map(truediv, here.seconds[name], there.seconds[name]))
-    figures = f"{theirs:>9.0f}{ours:>9.0f}{ratio:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
-    print(f"{name:<28}{figures}", flush=True)
+    columns = f"{theirs:>9.0f}{ours:>9.0f}{ratio:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
+    print(f"{name:<28}{columns}", flush=True)
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ from pyswarm.specs import ContainerSpec, ResourceRequirements, Resources, TaskSp
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Figures:
+class Results:
     """Milliseconds per container: the wall-clock time of the whole batch, divided by the number of containers."""
 
     bare_start: float
@@ -70,7 +70,7 @@ def bare(rootfs: Path, n: int, parallel: int) -> tuple[float, float]:
         return _bare(scratch, [_launch(rootfs, paths, number) for number in range(n)], parallel)
 
 
-def measure(rootfs: Path, n: int, parallel: int) -> Figures:
+def measure(rootfs: Path, n: int, parallel: int) -> Results:
     """Run `n` containers bare and `n` under the runtime, `parallel` at a time, and remove them again."""
     with _scratch() as (scratch, paths):
         launches = [_launch(rootfs, paths, number) for number in range(n)]
@@ -78,7 +78,7 @@ def measure(rootfs: Path, n: int, parallel: int) -> Figures:
         used = time.process_time()
         start, delete = asyncio.run(_ours(paths, launches, parallel))
         used = time.process_time() - used
-    return Figures(
+    return Results(
         bare_start=bare_start / n * 1e3,
         bare_delete=bare_delete / n * 1e3,
         start=start / n * 1e3,

@@ -19,7 +19,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from benchmarks.scale import PATIENCE, Fleet
+from benchmarks.scale import PHASE_TIMEOUT, Fleet
 from benchmarks.task import cpu_seconds, resident
 from cli.machine.lab import Machine
 from pyswarm.host import supervisor
@@ -66,14 +66,14 @@ class Costs:
             for name, (manager, etcd) in self._pids.items()
         }
 
-    def tell(self, what: str) -> None:
+    def report(self, what: str) -> None:
         now, at = self._now(), time.perf_counter()
         seconds = at - self._at
-        told = [
+        columns = [
             f"{name} {manager - self._last[name][0]:.2f}+{etcd - self._last[name][1]:.2f}"
             for name, (manager, etcd) in now.items()
         ]
-        print(f"{what:34}{seconds:8.2f} s    CPU seconds of manager+etcd: {', '.join(told)}", flush=True)
+        print(f"{what:34}{seconds:8.2f} s    CPU seconds of manager+etcd: {', '.join(columns)}", flush=True)
         self._last, self._at = now, at
 
     def memory(self) -> None:
@@ -105,26 +105,26 @@ async def run(swarm: LabCluster, nodes: int, tasks: int) -> None:
     try:
         costs = Costs(swarm.lab.machines)
         await fleet.do("join", count=nodes)
-        costs.tell(f"{nodes} nodes join at once")
+        costs.report(f"{nodes} nodes join at once")
         listed = swarm.cli("node", "ls", "--format", "{{.Status}}").split()
         assert listed == ["Ready"] * (nodes + len(swarm.lab.machines)), listed
-        costs.tell("(they are listed)")
+        costs.report("(they are listed)")
         await asyncio.sleep(IDLE)
-        costs.tell(f"idle, {nodes} heartbeats a second")
+        costs.report(f"idle, {nodes} heartbeats a second")
         (swarm.directory / "compose.yml").write_text(compose(tasks))
         deploy = ("stack", "deploy", "-d", "-c", "compose.yml", "--resolve-image", "never", "fifty")
         await asyncio.to_thread(swarm.cli, *deploy, cwd=swarm.directory)
         await fleet.until_running(tasks)
-        costs.tell(f"a stack of {tasks} tasks runs")
-        told = swarm.cli("stack", "services", "--format", "{{.Replicas}}", "fifty").split()
-        assert sum(int(each.partition("/")[0]) for each in told) == tasks, told
-        costs.tell("(it is listed)")
+        costs.report(f"a stack of {tasks} tasks runs")
+        replicas = swarm.cli("stack", "services", "--format", "{{.Replicas}}", "fifty").split()
+        assert sum(int(each.partition("/")[0]) for each in replicas) == tasks, replicas
+        costs.report("(it is listed)")
         await asyncio.sleep(IDLE)
-        costs.tell(f"idle, with {tasks} tasks")
+        costs.report(f"idle, with {tasks} tasks")
         costs.memory()
         await asyncio.to_thread(swarm.cli, "stack", "rm", "fifty")
         await fleet.until_running(0)
-        costs.tell("the stack is removed")
+        costs.report("the stack is removed")
         broken = (await fleet.do("received"))["broken"]
         assert not broken, f"{broken} sessions broke"
     finally:
@@ -144,7 +144,7 @@ def main() -> None:
     finally:
         swarm.leave()
     print(
-        f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end; patience was {PATIENCE:.0f} s)"
+        f"({os.cpu_count()} cores; load {os.getloadavg()[0]:.1f} at the end; patience was {PHASE_TIMEOUT:.0f} s)"
     )
 
 

@@ -40,11 +40,11 @@ IMAGE, NETWORK, SCALED = "busybox", "load", "scaled"
 SIZES = (2, 5, 3, 6)
 """The replica counts that the scaled service cycles through."""
 SCALE_EVERY = 20.0
-TELL_EVERY = 300.0
+REPORT_EVERY = 300.0
 """Seconds between two lines of output."""
 BUSY = "import os\nparent = os.getppid()\nwhile os.getppid() == parent:\n    sum(range(1_000_000))\n"
 """A program that keeps one core busy for as long as its parent lives."""
-DOWN, UNREACHABLE, ENDED, LEAD, BROKEN, REFUSED = (
+DOWN, UNREACHABLE, ENDED, LEADER_CHANGE, BROKEN, REFUSED = (
     "nodes declared down",
     "managers held unreachable",
     "tasks ended",
@@ -58,7 +58,9 @@ class Alarms:
     """Counts the events that must not occur in a cluster without faults."""
 
     def __init__(self) -> None:
-        self.counts: dict[str, int] = dict.fromkeys((DOWN, UNREACHABLE, ENDED, LEAD, BROKEN, REFUSED), 0)
+        self.counts: dict[str, int] = dict.fromkeys(
+            (DOWN, UNREACHABLE, ENDED, LEADER_CHANGE, BROKEN, REFUSED), 0
+        )
         self._nodes: dict[str, Node] = {}
         self._tasks: dict[str, Task] = {}
         self._leader = ""
@@ -92,7 +94,7 @@ class Alarms:
             self.raised(UNREACHABLE, name)
         if now.leader and self._leader != node.id:
             if self._leader:
-                self.raised(LEAD, f"{name} leads")
+                self.raised(LEADER_CHANGE, f"{name} leads")
             self._leader = node.id
 
     def _see_task(self, task: Task) -> None:
@@ -136,13 +138,13 @@ async def watched(swarm: LabCluster, alarms: Alarms, seconds: float) -> None:
     work = [asyncio.create_task(watch(swarm, alarms)), asyncio.create_task(scale(swarm, alarms))]
     try:
         while (left := begin + seconds - time.monotonic()) > 0:
-            await asyncio.wait(work, timeout=min(left, TELL_EVERY), return_when=asyncio.FIRST_EXCEPTION)
+            await asyncio.wait(work, timeout=min(left, REPORT_EVERY), return_when=asyncio.FIRST_EXCEPTION)
             for task in work:
                 if task.done():
                     task.result()
-            told = ", ".join(f"{count} {what}" for what, count in alarms.counts.items())
+            summary = ", ".join(f"{count} {what}" for what, count in alarms.counts.items())
             minutes = (time.monotonic() - begin) / 60
-            print(f"{minutes:5.1f} min, load {os.getloadavg()[0]:.1f}: {told}", flush=True)
+            print(f"{minutes:5.1f} min, load {os.getloadavg()[0]:.1f}: {summary}", flush=True)
     finally:
         for task in work:
             task.cancel()

@@ -52,7 +52,7 @@ async def copied(data: Path, room: Path) -> None:
 
 
 @asynccontextmanager
-async def nobody() -> AsyncGenerator[None]:
+async def no_freeze() -> AsyncGenerator[None]:
     """A freeze that does nothing, because no container uses the volume."""
     yield
 
@@ -61,8 +61,8 @@ async def backed_up(data: Path, room: Path) -> None:
     backups = VolumeBackups(room / "volumes")
     repository = Repository(to=str(room / "backups"), secret="RESTIC_PASSWORD=benchmark", volume="data")
     jobs = [BackupJob(repository=repository, data=data)]
-    await step("first backup", backups.save(jobs, nobody))
-    await step("second backup", backups.save(jobs, nobody))
+    await step("first backup", backups.save(jobs, no_freeze))
+    await step("second backup", backups.save(jobs, no_freeze))
     await step("restored", backups.load(repository, "latest", room / "back"))
 
 

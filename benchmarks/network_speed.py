@@ -24,11 +24,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, waited
 from node_agent.network import namespaces, netlink
 
-_TALK = Path(__file__).parent / "network_traffic.py"
+_TRAFFIC = Path(__file__).parent / "network_traffic.py"
 
 
 def _inside(pid: int, *arguments: str) -> Sequence[str]:
-    return ("nsenter", f"--net=/proc/{pid}/ns/net", sys.executable, str(_TALK), *arguments)
+    return ("nsenter", f"--net=/proc/{pid}/ns/net", sys.executable, str(_TRAFFIC), *arguments)
 
 
 def _address(pid: int) -> str:
@@ -69,15 +69,15 @@ def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
             process.kill()
 
 
-def _report(figures: Mapping[str, Sequence[dict[str, float]]]) -> None:
+def _report(results: Mapping[str, Sequence[dict[str, float]]]) -> None:
     """Print the medians, and the ratio of pyswarm to Swarm within each round, with quartiles that show its spread."""
     print(
         f"{'':28}"
-        + "".join(f"{title:>14}" for title in figures)
-        + "   ratio (quartiles)" * (len(figures) > 1)
+        + "".join(f"{title:>14}" for title in results)
+        + "   ratio (quartiles)" * (len(results) > 1)
     )
-    for name in next(iter(figures.values()))[0]:
-        sides = [[each[name] for each in found] for found in figures.values()]
+    for name in next(iter(results.values()))[0]:
+        sides = [[each[name] for each in found] for found in results.values()]
         line = f"{name:28}" + "".join(f"{statistics.median(side):>14.2f}" for side in sides)
         if len(sides) > 1:
             ratios = sorted(ours / theirs for ours, theirs in zip(*sides, strict=True))
@@ -92,7 +92,7 @@ def main() -> None:
     options.add_argument("--rounds", type=int, default=101)
     options.add_argument("--seconds", type=float, default=0.15, help="for each kind of work in each round")
     given = options.parse_args()
-    figures: dict[str, list[dict[str, float]]] = {}
+    results: dict[str, list[dict[str, float]]] = {}
     with contextlib.ExitStack() as stack:
         pairs: dict[str, Callable[[float], dict[str, float]]] = {}
         for make in (Pyswarm, DockerSwarm) if given.peer else (Pyswarm,):
@@ -100,8 +100,8 @@ def main() -> None:
             pairs[make.title] = stack.enter_context(_pair(cluster))
         for _ in range(given.rounds):
             for title, measure in pairs.items():
-                figures.setdefault(title, []).append(measure(given.seconds))
-    _report(figures)
+                results.setdefault(title, []).append(measure(given.seconds))
+    _report(results)
 
 
 if __name__ == "__main__":

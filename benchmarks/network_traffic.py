@@ -53,10 +53,10 @@ def _answer(connection: socket.socket) -> None:
 
 def call(address: str, seconds: float, name: str) -> None:
     """Run each kind of measurement in turn, and print the results."""
-    figures: dict[str, float] = {}
+    results: dict[str, float] = {}
     for work in (_stream, _new_connections, _kept_connection):
-        figures |= work(address, seconds)
-    print(json.dumps(figures | _lookups(name, seconds)))
+        results |= work(address, seconds)
+    print(json.dumps(results | _lookups(name, seconds)))
 
 
 def _stream(address: str, seconds: float) -> dict[str, float]:

@@ -138,12 +138,12 @@ def waited(condition: Callable[[], bool], what: str) -> None:
     starting a container, and the polling shares the machine with the clusters."""
     end = time.monotonic() + DEADLINE
     while True:
-        looked = time.monotonic()
+        polled_at = time.monotonic()
         if condition():
             return
-        if looked > end:
+        if polled_at > end:
             raise TimeoutError(f"not within {DEADLINE:.0f} s: {what}")
-        time.sleep(min(max(0.01, 9 * (time.monotonic() - looked)), 0.1))
+        time.sleep(min(max(0.01, 9 * (time.monotonic() - polled_at)), 0.1))
 
 
 def timed(act: Callable[[], object], done: Callable[[], bool], what: str) -> float:
@@ -155,28 +155,28 @@ def timed(act: Callable[[], object], done: Callable[[], bool], what: str) -> flo
 
 def measured(cluster: Cluster) -> dict[str, float]:
     """Seconds of each step on one manager and two workers, in order."""
-    figures: dict[str, float] = {}
+    results: dict[str, float] = {}
 
     def step(name: str, act: Callable[[], None], done: Callable[[], bool]) -> None:
-        figures[name] = timed(act, done, name)
+        results[name] = timed(act, done, name)
 
     step("first deploy of 3", lambda: cluster.create(3), lambda: cluster.running() == 3)
     for count in (30, 60):
         step(f"scale to {count}", lambda n=count: cluster.scale(n), lambda n=count: cluster.running() == n)
     step("scale 60 to 3", lambda: cluster.scale(3), lambda: cluster.containers() == 3)
     step("rolling update of 3", cluster.update, cluster.updated)
-    figures["  without its monitor"] = figures["rolling update of 3"] - MONITOR
+    results["  without its monitor"] = results["rolling update of 3"] - MONITOR
     waited(lambda: cluster.running() == 3 == cluster.containers(), "tasks before the kill")
     start = time.perf_counter()
     cluster.kill_container()
     waited(lambda: cluster.running() == 2, "the container's end is noticed")
     waited(lambda: cluster.running() == 3, "container dies")
-    figures["container dies"] = time.perf_counter() - start
-    figures["  without its restart delay"] = figures["container dies"] - RESTART_DELAY
+    results["container dies"] = time.perf_counter() - start
+    results["  without its restart delay"] = results["container dies"] - RESTART_DELAY
     cluster.scale(KILLED_WITH)
     waited(lambda: cluster.running() == KILLED_WITH == cluster.containers(), "tasks before the kill")
     step("worker dies", cluster.kill, lambda: cluster.running() == KILLED_WITH)
-    return figures
+    return results
 
 
 def leader_dies(cluster: Cluster) -> dict[str, float]:
@@ -308,13 +308,13 @@ class Pyswarm:
             "the drained node is empty",
         )
         swarm.wait_running("web", DRAINED)
-        told: list[tuple[int, int]] = []
-        waited(lambda: told.append(self._calls()) or told[-1][0] > 0, "the client tells")
-        return took, *told[-1]
+        counts: list[tuple[int, int]] = []
+        waited(lambda: counts.append(self._calls()) or counts[-1][0] > 0, "the client tells")
+        return took, *counts[-1]
 
     def _calls(self) -> tuple[int, int]:
-        told = self._swarm.cli("service", "logs", "--tail", "1", "--raw", "client", ok=False).split()
-        return (int(told[0]), int(told[1])) if len(told) == 2 else (0, 0)
+        counts = self._swarm.cli("service", "logs", "--tail", "1", "--raw", "client", ok=False).split()
+        return (int(counts[0]), int(counts[1])) if len(counts) == 2 else (0, 0)
 
     @property
     def _dead_node(self) -> str:
@@ -548,11 +548,11 @@ def run(make: Callable[[int, int], Cluster], runs: int) -> dict[str, float]:
     """Return the median of each step over the given number of fresh clusters."""
     rounds: list[dict[str, float]] = []
     for _ in range(runs):
-        figures: dict[str, float] = {}
+        results: dict[str, float] = {}
         for managers, workers, work in ((1, NODES - 1, measured), (NODES, 0, leader_dies)):
             with contextlib.closing(make(managers, workers)) as cluster:
-                figures |= work(cluster)
-        rounds.append(figures)
+                results |= work(cluster)
+        rounds.append(results)
     return {name: statistics.median(each[name] for each in rounds) for name in rounds[0]}
 
 
@@ -578,13 +578,13 @@ def floors() -> dict[str, float]:
     return found
 
 
-def report(figures: dict[str, dict[str, float]], floor: Mapping[str, float], unit: str = "seconds") -> None:
+def report(results: dict[str, dict[str, float]], floor: Mapping[str, float], unit: str = "seconds") -> None:
     """Print one row per step, with the ratio to Swarm and the cost of the bare containers."""
-    titles = list(figures)
+    titles = list(results)
     heads = [*titles, *(["ratio"] if titles[1:] else []), *(["bare runc"] if floor else [])]
     print(f"{unit:28}" + "".join(f"{head:>14}" for head in heads))
-    for name in figures[titles[0]]:
-        values = [figures[title][name] for title in titles]
+    for name in results[titles[0]]:
+        values = [results[title][name] for title in titles]
         cells = [f"{value:.2f}" for value in values]
         if values[1:]:
             cells.append(f"{values[1] / values[0]:.1f}x" if values[0] > 0 else "")
@@ -600,15 +600,15 @@ def main() -> None:
     options.add_argument("--only-peer", action="store_true")
     options.add_argument("--runs", type=int, default=1, help="fresh clusters of each; medians are told")
     given = options.parse_args()
-    figures: dict[str, dict[str, float]] = {}
+    results: dict[str, dict[str, float]] = {}
     floor = floors()
     if not given.only_peer:
-        figures[Pyswarm.title] = run(Pyswarm, given.runs)
-        report(figures, floor)
+        results[Pyswarm.title] = run(Pyswarm, given.runs)
+        report(results, floor)
         drained()
     if given.peer or given.only_peer:
-        figures[DockerSwarm.title] = run(DockerSwarm, given.runs)
-        report(figures, floor)
+        results[DockerSwarm.title] = run(DockerSwarm, given.runs)
+        report(results, floor)
 
 
 if __name__ == "__main__":

@@ -51,7 +51,7 @@ WAVE = 1_000
 IDLE = 10.0
 REACTIONS = 50
 PARALLELISM = 100
-PATIENCE = 120.0
+PHASE_TIMEOUT = 120.0
 """Seconds that any phase may take."""
 
 
@@ -106,8 +106,8 @@ class Fleet:
         return json.loads(line)
 
     async def until_running(self, count: int) -> None:
-        answer = await self.do("running", count=count, seconds=PATIENCE)
-        assert answer["ok"], f"{answer['running']} of {count} tasks run after {PATIENCE:.0f} s"
+        answer = await self.do("running", count=count, seconds=PHASE_TIMEOUT)
+        assert answer["ok"], f"{answer['running']} of {count} tasks run after {PHASE_TIMEOUT:.0f} s"
 
     async def end(self) -> None:
         if self._process.returncode is None:
@@ -124,7 +124,7 @@ class Bench:
         self._fleet = fleet
         self._spans = spans
         self._networks = networks
-        self._beats = 0.0
+        self._idle_cpu = 0.0
         """The CPU seconds per second that an idle cluster uses."""
 
     def _cpu(self) -> float:
@@ -145,8 +145,8 @@ class Bench:
     async def measure_idle(self) -> float:
         before = self._cpu()
         await asyncio.sleep(IDLE)
-        self._beats = (self._cpu() - before) / IDLE
-        return self._beats
+        self._idle_cpu = (self._cpu() - before) / IDLE
+        return self._idle_cpu
 
     async def wave(self, number: int, tasks: int, total: int) -> Wave:
         spec = service(f"s{number:03d}", tasks)
@@ -161,14 +161,14 @@ class Bench:
         await self._client.create(spec)
         await self._fleet.until_running(total)
         seconds = time.perf_counter() - start
-        used = self._cpu() - cpu - self._beats * seconds
+        used = self._cpu() - cpu - self._idle_cpu * seconds
         return Wave(total, tasks, seconds, used, self.collect())
 
     async def reactions(self) -> tuple[list[float], float]:
         """Return each reaction's duration and the manager's CPU time per reaction, in milliseconds."""
         cpu, start = self._cpu(), time.perf_counter()
         answer = await self._fleet.do("react", count=REACTIONS)
-        used = self._cpu() - cpu - self._beats * (time.perf_counter() - start)
+        used = self._cpu() - cpu - self._idle_cpu * (time.perf_counter() - start)
         return [float(ms) for ms in answer["milliseconds"]], used / REACTIONS * 1000  # type: ignore[attr-defined]
 
     async def received(self) -> dict[str, int]:
@@ -193,7 +193,7 @@ class Bench:
             status = (await self._client.get(Service, "s000")).update_status
             if status is not None and status.state == "completed":
                 break
-            assert time.perf_counter() - start < PATIENCE, f"the update does not end: {status}"
+            assert time.perf_counter() - start < PHASE_TIMEOUT, f"the update does not end: {status}"
             assert status is None or status.state == "updating", status
             await asyncio.sleep(0.1)
         seconds = time.perf_counter() - start
@@ -224,7 +224,7 @@ async def _drain_own_node(client: Client) -> None:
     await client.update(node, replace(node.spec, availability="drain"))
 
 
-def _say(what: str, value: str) -> None:
+def _print_row(what: str, value: str) -> None:
     print(f"{what:<46} {value}", flush=True)
 
 
@@ -235,11 +235,13 @@ async def run(cluster: Cluster, spans: Path, arguments: argparse.Namespace) -> N
         fleet = await Fleet.start(cluster, token)
         try:
             bench = Bench(cluster, client, fleet, spans, arguments.networks)
-            _say("manager alone", f"{bench.memory():,.0f} MiB")
+            _print_row("manager alone", f"{bench.memory():,.0f} MiB")
             start = time.perf_counter()
             await fleet.do("join", count=arguments.nodes)
-            _say(f"{arguments.nodes:,} nodes joined", f"{time.perf_counter() - start:.1f} s")
-            _say("  idle", f"{await bench.measure_idle() * 100:.0f}% of a core, {bench.memory():,.0f} MiB")
+            _print_row(f"{arguments.nodes:,} nodes joined", f"{time.perf_counter() - start:.1f} s")
+            _print_row(
+                "  idle", f"{await bench.measure_idle() * 100:.0f}% of a core, {bench.memory():,.0f} MiB"
+            )
             await _phases(bench, arguments)
         finally:
             await fleet.end()
@@ -253,43 +255,45 @@ async def _phases(bench: Bench, arguments: argparse.Namespace) -> None:
         tasks = min(arguments.wave, arguments.tasks - total)
         total += tasks
         waves.append(await bench.wave(len(waves), tasks, total))
-        _say(
+        _print_row(
             f"  {total:,} tasks run",
             f"{waves[-1].seconds:.2f} s, {waves[-1].each:.2f} ms of CPU a task, {bench.memory():,.0f} MiB",
         )
-    _say(f"{total:,} tasks from nothing to RUNNING", f"{time.perf_counter() - start:.1f} s")
+    _print_row(f"{total:,} tasks from nothing to RUNNING", f"{time.perf_counter() - start:.1f} s")
     _summary(waves, bench.memory())
     reactions, cpu = await bench.reactions()
     ninth = sorted(reactions)[len(reactions) * 9 // 10]
-    _say(
+    _print_row(
         "one task fails, its replacement has arrived",
         f"median {statistics.median(reactions):.1f} ms (goal 20 ms), 90% within {ninth:.1f} ms",
     )
-    _say("  the manager's CPU for it", f"{cpu:.1f} ms, with the replacement's start")
+    _print_row("  the manager's CPU for it", f"{cpu:.1f} ms, with the replacement's start")
     lost, seconds = await bench.lose(max(1, arguments.nodes // 100), total)
-    _say(f"{max(1, arguments.nodes // 100)} nodes lost, their {lost} tasks run again", f"{seconds:.1f} s")
+    _print_row(
+        f"{max(1, arguments.nodes // 100)} nodes lost, their {lost} tasks run again", f"{seconds:.1f} s"
+    )
     seconds = await bench.roll(total)
-    _say(f"update of a service of {waves[0].tasks:,}, {PARALLELISM} at a time", f"{seconds:.1f} s")
+    _print_row(f"update of a service of {waves[0].tasks:,}, {PARALLELISM} at a time", f"{seconds:.1f} s")
     wire = await bench.received()
-    _say("manager at the end", f"{bench.memory():,.0f} MiB")
-    _say("assignments sent", f"{wire['bytes'] / 2**20:,.0f} MiB; sessions that broke: {wire['broken']}")
+    _print_row("manager at the end", f"{bench.memory():,.0f} MiB")
+    _print_row("assignments sent", f"{wire['bytes'] / 2**20:,.0f} MiB; sessions that broke: {wire['broken']}")
 
 
 def _summary(waves: list[Wave], memory: float) -> None:
     scheduling = sum(wave.spans.get("scheduling", (0, 0.0))[1] for wave in waves)
     placed = sum(wave.tasks for wave in waves)
-    _say("scheduling decisions", f"{placed / max(scheduling, 1e-9):,.0f} a second (goal 5,000)")
+    _print_row("scheduling decisions", f"{placed / max(scheduling, 1e-9):,.0f} a second (goal 5,000)")
     costs: list[tuple[int, float]] = []
     for total in sorted({waves[0].total, waves[len(waves) // 3].total, waves[-1].total}):
         near = [w for w in waves if w.total == total] + [w for w in waves if w.total == total - w.tasks]
         costs.append((total, statistics.mean(wave.each for wave in near)))
-    said = ", ".join(f"{cost:.2f} ms at {total:,}" for total, cost in costs)
-    _say("the manager's CPU for a task", f"{said}: x{costs[-1][1] / costs[0][1]:.2f} (goal x1.5)")
-    _say("manager's memory", f"{memory:,.0f} MiB (goal 1,536 at 30,000 tasks)")
+    summary = ", ".join(f"{cost:.2f} ms at {total:,}" for total, cost in costs)
+    _print_row("the manager's CPU for a task", f"{summary}: x{costs[-1][1] / costs[0][1]:.2f} (goal x1.5)")
+    _print_row("manager's memory", f"{memory:,.0f} MiB (goal 1,536 at 30,000 tasks)")
     print("where the manager's time goes, ms a task (first wave, last wave)")
     for name in sorted({name for wave in (waves[0], waves[-1]) for name in wave.spans}):
         first, last = (wave.spans.get(name, (0, 0.0)) for wave in (waves[0], waves[-1]))
-        _say(
+        _print_row(
             f"  {name}",
             f"{first[1] / waves[0].tasks * 1000:8.3f} {last[1] / waves[-1].tasks * 1000:8.3f}"
             f"   ({first[0]} and {last[0]} calls)",

@@ -334,7 +334,7 @@ class Fleet:
         received, self._tally.received = self._tally.received, 0
         return {"bytes": received, "broken": self._tally.broken}
 
-    async def obey(self, line: str) -> dict[str, object]:
+    async def execute(self, line: str) -> dict[str, object]:
         command = json.loads(line)
         return await getattr(self, command.pop("do"))(**command)
 
@@ -348,7 +348,7 @@ async def main() -> None:
     lines = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
     while line := await lines.readline():
-        print(json.dumps(await fleet.obey(line.decode())), flush=True)
+        print(json.dumps(await fleet.execute(line.decode())), flush=True)
 
 
 if __name__ == "__main__":

@@ -79,7 +79,7 @@ async def measure(store: Store) -> None:
     row(f"watch of {seen} events", f"{seen / (time.perf_counter() - start):.0f} a second")
 
 
-async def one(directory: Path) -> None:
+async def one_member(directory: Path) -> None:
     member = Member(directory, new_root())
     await member.start()
     store = member.store()
@@ -92,7 +92,7 @@ async def one(directory: Path) -> None:
         await member.stop()
 
 
-async def three(directory: Path) -> None:
+async def three_members(directory: Path) -> None:
     root = new_root()
     members = [Member(directory, root, f"m{n}", f"127.0.0.{n + 20}") for n in (1, 2, 3)]
     await members[0].start()
@@ -155,9 +155,9 @@ async def main() -> None:
     print("in memory")
     await measure(MemoryStore())
     with tempfile.TemporaryDirectory(prefix="pyswarm-bench-store-") as directory:
-        await one(Path(directory) / "one")
+        await one_member(Path(directory) / "one")
         if "--three" in sys.argv:
-            await three(Path(directory) / "three")
+            await three_members(Path(directory) / "three")
 
 
 if __name__ == "__main__":

@@ -131,9 +131,9 @@ async def _change(manager: CliManager, socket: aiohttp.ClientWebSocketResponse, 
     return time.perf_counter() - began
 
 
-def look(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: float) -> None:
+def measure_in_browser(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: float) -> None:
     """Repeat the measurements in a browser, and measure its memory and the server's after an hour of changes."""
-    with _looking(manager) as page:
+    with _browser_page(manager) as page:
         server = _ui_of(manager)
         first_view(page, "first view in Chromium", {"server": server, "manager": os.getpid()})
         tools = page.context.new_cdp_session(page)
@@ -155,7 +155,7 @@ def look(manager: CliManager, tasks: Sequence[Task], changes: int, minutes: floa
 
 
 @contextlib.contextmanager
-def _looking(manager: CliManager) -> Generator[Page]:
+def _browser_page(manager: CliManager) -> Generator[Page]:
     with (
         tempfile.TemporaryDirectory() as directory,
         open_web_ui({"PYSWARM_RUN_DIR": str(manager.run_dir)}, Path(directory)) as page,
@@ -190,8 +190,8 @@ def first_view(page: Page, what: str, processes: Mapping[str, int]) -> None:
     found = {each["name"]: each["value"] for each in tools.send("Performance.getMetrics")["metrics"]}
     spent = {"page": found["TaskDuration"]}
     spent |= {name: cpu_seconds([pid]) - before[name] for name, pid in processes.items()}
-    told = ", ".join(f"{name} {seconds:.2f} s" for name, seconds in spent.items())
-    print(f"{what}: {painted[0] / 1000:.2f} s; CPU: {told}", flush=True)
+    summary = ", ".join(f"{name} {seconds:.2f} s" for name, seconds in spent.items())
+    print(f"{what}: {painted[0] / 1000:.2f} s; CPU: {summary}", flush=True)
     context.close()
 
 
@@ -216,14 +216,14 @@ def main() -> None:
     options = parser.parse_args()
     one = cluster(1, REPLICAS)
     with tempfile.TemporaryDirectory() as directory, CliManager(Path(directory), objects=one) as manager:
-        with _looking(manager) as page:
+        with _browser_page(manager) as page:
             for_it = {"server": _ui_of(manager), "manager": os.getpid()}
             first_view(page, "first view of one node in Chromium", for_it)
     objects = cluster(options.nodes, options.tasks)
     with tempfile.TemporaryDirectory() as directory, CliManager(Path(directory), objects=objects) as manager:
         tasks = [each for each in objects if isinstance(each, Task)]
         asyncio.run(measure(manager, tasks))
-        look(manager, tasks, options.changes, options.minutes)
+        measure_in_browser(manager, tasks, options.changes, options.minutes)
 
 
 if __name__ == "__main__":

@@ -10,10 +10,10 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 TESTS = Path(__file__).parent
-ON_THE_MACHINE = (TESTS / "integration", TESTS / "e2e")
+NEED_ROOT = (TESTS / "integration", TESTS / "e2e")
 collect_ignore = ["machines", "migrate"]
 """These run only when they are named, as `make test-machines` and `make test-migrate` do."""
-BROKE_OFF = pytest.StashKey[bool]()
+FAILED = pytest.StashKey[bool]()
 
 settings.register_profile(
     "seeded", derandomize=True, database=None, deadline=None, suppress_health_check=[HealthCheck.too_slow]
@@ -26,7 +26,7 @@ providers._get_local_constants = lambda: providers._local_constants
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Importing these modules takes as long as a sixth of the fast tests."""
-    skipped = collection_path in ON_THE_MACHINE and "not root" in str(config.option.markexpr)
+    skipped = collection_path in NEED_ROOT and "not root" in str(config.option.markexpr)
     return True if skipped else None
 
 
@@ -51,18 +51,18 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    if any(item.path.is_relative_to(place) for place in ON_THE_MACHINE):
+    if any(item.path.is_relative_to(place) for place in NEED_ROOT):
         item.add_marker(pytest.mark.root)
 
 
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
     if call.when == "call" and call.excinfo is not None and item.get_closest_marker("root"):
-        item.stash[BROKE_OFF] = not call.excinfo.errisinstance(pytest.skip.Exception)
+        item.stash[FAILED] = not call.excinfo.errisinstance(pytest.skip.Exception)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Tear down the real cluster after a failed test, so that its logs are in that test's report and the next test
     gets a fresh one. pytest has no public way to finalize a module's fixtures."""
-    if item.stash.get(BROKE_OFF, False):
+    if item.stash.get(FAILED, False):
         item.session._setupstate.teardown_exact(None)

@@ -17,7 +17,7 @@ from node_agent.storage.mounts import unmount_below
 from tests.compose.differ import oracle
 from tests.e2e.cluster import until
 
-PATIENCE = 120
+SHUTDOWN_TIMEOUT = 120
 """The seconds that dockerd's containers get to stop when it exits. Any that remain keep running without it."""
 
 
@@ -31,7 +31,7 @@ def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = (
     address = f"unix://{directory}/docker.sock"
     places = {"data-root": "data", "exec-root": "exec", "pidfile": "pid", "config-file": "config.json"}
     options = [f"--{name}={directory / place}" for name, place in places.items()]
-    options += [f"--shutdown-timeout={PATIENCE}"]
+    options += [f"--shutdown-timeout={SHUTDOWN_TIMEOUT}"]
     options += ["--cgroup-parent=/parity-docker", f"--init-path={Path(program).with_name('tini-static')}"]
     if not inside:
         options += ["--bridge=none", "--iptables=false", "--ip6tables=false"]
@@ -46,11 +46,11 @@ def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = (
             env={**os.environ, "PATH": path},
         )
     try:
-        until(lambda: _answers(address, daemon, directory / "log"), "dockerd answers", 60)
+        until(lambda: _is_ready(address, daemon, directory / "log"), "dockerd answers", 60)
         yield address
     finally:
         daemon.terminate()
-        daemon.wait(PATIENCE + 30)
+        daemon.wait(SHUTDOWN_TIMEOUT + 30)
         # dockerd leaves the host's network namespace mounted there once a container has used it
         unmount_below(directory)
 
@@ -67,7 +67,7 @@ def namespace(name: str) -> Iterator[Sequence[str]]:
         subprocess.run(["ip", "netns", "del", name], check=True)
 
 
-def _answers(address: str, daemon: subprocess.Popen[bytes], log: Path) -> bool:
+def _is_ready(address: str, daemon: subprocess.Popen[bytes], log: Path) -> bool:
     assert daemon.poll() is None, f"dockerd ended: {log.read_text()[-2000:]}"
     with contextlib.suppress(DockerException, OSError), socket.socket(socket.AF_UNIX) as probe:
         probe.connect(address.removeprefix("unix://"))  # docker-py leaks the socket of a refused connection

@@ -83,7 +83,7 @@ class Member:
         return EtcdStore(self.client(*others), prefix)
 
 
-async def when_ready(change: Callable[[], Awaitable[T]], said: list[str] | None = None) -> T:
+async def when_ready(change: Callable[[], Awaitable[T]], retry_reasons: list[str] | None = None) -> T:
     """Retry a membership change until etcd is ready for it, as the role manager does. `said` collects the reason for
     each retry."""
     async with asyncio.timeout(60):
@@ -91,8 +91,8 @@ async def when_ready(change: Callable[[], Awaitable[T]], said: list[str] | None 
             try:
                 return await change()
             except Unavailable as error:
-                if said is not None and str(error) not in said:
-                    said.append(str(error))
+                if retry_reasons is not None and str(error) not in retry_reasons:
+                    retry_reasons.append(str(error))
             await asyncio.sleep(0.1)
 
 
@@ -108,7 +108,7 @@ class Group:
     root: KeyPair
     members: list[Member] = field(default_factory=list[Member])
     stores: list[EtcdStore] = field(default_factory=list[EtcdStore])
-    said: list[str] = field(default_factory=list[str])
+    retry_reasons: list[str] = field(default_factory=list[str])
 
     def new_member(self) -> Member:
         number = len(self.members) + 1
@@ -126,11 +126,11 @@ class Group:
         membership = through or self.membership()
         member = self.new_member()
         config = member.config
-        plan = await when_ready(lambda: membership.add(config.name, config.peer_url), self.said)
+        plan = await when_ready(lambda: membership.add(config.name, config.peer_url), self.retry_reasons)
         member.config = replace(config, initial_cluster=plan.initial_cluster)
         member.process = EtcdProcess(member.config, member.tls)
         await member.start()
-        await when_ready(lambda: membership.promote(plan.member_id), self.said)
+        await when_ready(lambda: membership.promote(plan.member_id), self.retry_reasons)
         return member
 
     def store(self, *members: Member) -> EtcdStore:
@@ -154,7 +154,7 @@ class Group:
         await asyncio.gather(*(member.stop() for member in self.members))
 
 
-async def three(group: Group) -> list[Member]:
+async def three_members(group: Group) -> list[Member]:
     await group.first()
     await group.join()
     await group.join()

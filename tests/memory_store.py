@@ -66,7 +66,7 @@ class MemoryServer:
         self._names: dict[tuple[Kind, str], str] = {}
         self._log: list[Batch] = []
         self._candidates: list[_Candidate] = []
-        self._news = asyncio.Event()
+        self._next_change = asyncio.Event()
         self._leases = 0
 
     # ---------------------------------------------------------------------------------- fault injection
@@ -75,7 +75,7 @@ class MemoryServer:
         """Forget the changes before `revision`."""
         self.oldest = max(self.oldest, min(revision, self.revision))
         self._log = [batch for batch in self._log if batch.revision >= self.oldest]
-        self._announce()
+        self._notify()
 
     def expire(self, candidate: str) -> None:
         """End the leases of a candidate now, as if it had not renewed them in time."""
@@ -85,7 +85,7 @@ class MemoryServer:
     def set_down(self, down: bool) -> None:
         """Whether all managers get `Unavailable`. Leases are kept while it is down, as etcd does."""
         self.down = down
-        self._announce()
+        self._notify()
 
     # ------------------------------------------------------------------------------------- the data
 
@@ -102,7 +102,7 @@ class MemoryServer:
         self.revision += 1
         entry = _Candidate(name, f"election/{self._leases:016x}", self.revision, ttl)
         self._candidates.append(entry)
-        self._announce()
+        self._notify()
         return entry
 
     def remove(self, entry: _Candidate) -> None:
@@ -112,7 +112,7 @@ class MemoryServer:
         if entry in self._candidates:
             self._candidates.remove(entry)
             self.revision += 1
-            self._announce()
+            self._notify()
 
     def read(self, kind: Kind | None) -> Listing:
         found = sorted((key, obj) for key, obj in self._objects.items() if kind in (None, key[0]))
@@ -157,7 +157,7 @@ class MemoryServer:
                 del self._names[step.kind, step.name]
         events = [self._write_one(change) for change in changes]
         self._log.append(Batch(self.revision, tuple(events)))
-        self._announce()
+        self._notify()
         return self.revision
 
     def _write_one(self, change: Change) -> Event:
@@ -171,19 +171,19 @@ class MemoryServer:
 
     # --------------------------------------------------------------------------- change notifications
 
-    def _announce(self) -> None:
-        news, self._news = self._news, asyncio.Event()
-        news.set()
+    def _notify(self) -> None:
+        changed, self._next_change = self._next_change, asyncio.Event()
+        changed.set()
 
     def poke(self) -> None:
         """Wake all waiters."""
-        self._announce()
+        self._notify()
 
     @property
-    def news(self) -> asyncio.Event:
+    def next_change(self) -> asyncio.Event:
         """Return an event that is set at the next change. Get it before reading the state, so that no change is
         missed."""
-        return self._news
+        return self._next_change
 
     def since(self, after: int) -> list[Batch]:
         """The changes after a revision. Raises Compacted."""
@@ -210,7 +210,7 @@ class MemoryStore:
         self._cut = False
         self._lost_answers = 0
         self._refusals: list[Exception] = []
-        self._mine: list[_Candidate] = []
+        self._own_candidates: list[_Candidate] = []
 
     # ---------------------------------------------------------------------------------- fault injection
 
@@ -218,14 +218,14 @@ class MemoryStore:
         """Lose the connection: calls fail, watches stall, and leases run out after their time."""
         self._cut = True
         loop = asyncio.get_running_loop()
-        for entry in self._mine:
+        for entry in self._own_candidates:
             entry.expiry = loop.call_later(entry.ttl, self.server.remove, entry)
         self.server.poke()
 
     def heal(self) -> None:
         """Restore the connection; watches resume where they stopped."""
         self._cut = False
-        for entry in self._mine:
+        for entry in self._own_candidates:
             if entry.expiry is not None:
                 entry.expiry.cancel()
                 entry.expiry = None
@@ -245,7 +245,7 @@ class MemoryStore:
     def _reachable(self) -> bool:
         return not self._cut and not self.server.down
 
-    async def _travel(self) -> None:
+    async def _network_hop(self) -> None:
         """Simulate one trip between manager and store. Raises Unavailable if the connection is lost."""
         await asyncio.sleep(self.latency() if self.latency is not None else 0)
         if not self._reachable:
@@ -255,16 +255,16 @@ class MemoryStore:
         """Nothing to close; here because EtcdStore has it."""
 
     async def list(self, kind: Kind | None = None) -> Listing:
-        await self._travel()
+        await self._network_hop()
         return self.server.read(kind)
 
     async def get(self, kind: Kind, id: str) -> Object | None:
-        await self._travel()
+        await self._network_hop()
         return self.server.get(kind, id)
 
     async def commit(self, changes: Sequence[Change], fence: Fence | None = None) -> int:
         changes = tuple(changes)
-        await self._travel()
+        await self._network_hop()
         if self._refusals:
             raise self._refusals.pop(0)
         try:
@@ -273,11 +273,11 @@ class MemoryStore:
             if self._lost_answers:
                 self._lost_answers -= 1
                 raise Unavailable("no answer from the store in time: whether it wrote is not known")
-        await self._travel()
+        await self._network_hop()
         return revision
 
     async def compact(self, revision: int) -> None:
-        await self._travel()
+        await self._network_hop()
         self.server.compact(revision)
 
     @asynccontextmanager
@@ -287,14 +287,14 @@ class MemoryStore:
 
     async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch, None]:
         while True:
-            news = self.server.news
+            changed = self.server.next_change
             for batch in self.server.since(after) if self._reachable else []:
                 await asyncio.sleep(self.latency() if self.latency is not None else 0)
                 after = batch.revision
                 events = tuple(event for event in batch.events if kind in (None, event.kind))
                 if events:
                     yield Batch(batch.revision, events)
-            await news.wait()
+            await changed.wait()
 
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
@@ -315,7 +315,7 @@ class MemoryStore:
         while True:
             await self._until(lambda: self._reachable)
             entry = self.server.enlist(candidate, ttl)
-            self._mine.append(entry)
+            self._own_candidates.append(entry)
             try:
                 await self._until(
                     lambda entry=entry: entry.lost.is_set() or (self._reachable and self.server.first(entry))
@@ -330,7 +330,7 @@ class MemoryStore:
     async def _until(self, condition: Callable[[], bool]) -> None:
         await asyncio.sleep(0)
         while not condition():
-            await self.server.news.wait()
+            await self.server.next_change.wait()
 
     def _leave(self, entry: _Candidate) -> None:
         """Resign: at once if the store can be reached, else when the lease ends."""
@@ -340,10 +340,10 @@ class MemoryStore:
         elif entry.expiry is None:
             entry.expiry = asyncio.get_running_loop().call_later(entry.ttl, self.server.remove, entry)
         with contextlib.suppress(ValueError):
-            self._mine.remove(entry)
+            self._own_candidates.remove(entry)
 
     async def leader(self) -> str | None:
-        await self._travel()
+        await self._network_hop()
         return self.server.leader
 
     async def leaders(self) -> AsyncGenerator[str | None, None]:
@@ -353,7 +353,7 @@ class MemoryStore:
                 seen = [self.server.leader]
                 yield seen[0]
             else:
-                await self.server.news.wait()
+                await self.server.next_change.wait()
 
 
 @dataclass(frozen=True, slots=True)

@@ -453,11 +453,11 @@ class StoreContract:
 
     async def test_a_restarted_candidate_does_not_wait_for_its_previous_lease(self, backing: Backing) -> None:
         killed, again = backing.connect(), backing.connect()
-        async with killed.campaign("one", ttl=30) as former:
+        async with killed.campaign("one", ttl=30) as previous:
             async with asyncio.timeout(2), again.campaign("one") as leadership:
-                await within(former.lost(), 2.0)
+                await within(previous.lost(), 2.0)
                 with pytest.raises(Deposed):
-                    await killed.commit([Put(task("t1"))], former.fence)
+                    await killed.commit([Put(task("t1"))], previous.fence)
                 await again.commit([Put(task("t1"))], leadership.fence)
 
     async def test_leadership_is_held_while_the_lease_duration_changes(self, backing: Backing) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from tests.chaos.run import Outcome, run
 
-EACH = 120.0
+DEFAULT_DURATION = 120.0
 """Seconds of faults per seed where --duration does not say."""
 
 
@@ -41,17 +41,17 @@ def main() -> int:
     end = time.monotonic() + budget
     failed, seed = 0, options.seed
     while True:
-        outcome = run(seed, options.duration or EACH, logs=options.logs, show=True)
-        failed += _tell(outcome)
+        outcome = run(seed, options.duration or DEFAULT_DURATION, logs=options.logs, show=True)
+        failed += _print_outcome(outcome)
         seed += 1
         if time.monotonic() >= end:
             return 1 if failed else 0
 
 
-def _tell(outcome: Outcome) -> int:
+def _print_outcome(outcome: Outcome) -> int:
     """1 if it failed."""
     if outcome.error is not None:
-        print(f"\nFAILED\n{outcome.story()}\n", flush=True)
+        print(f"\nFAILED\n{outcome.report()}\n", flush=True)
         return 1
     print(f"seed {outcome.seed}: all is as it should be\n", flush=True)
     return 0

@@ -31,17 +31,17 @@ from tests.chaos.linearizability import NEVER, Operation
 from tests.chaos.model import Action, Change, Create, Read, Remove
 from tests.e2e.cluster import SLEEPER
 
-VALUE = "chaos.value"
+VALUE_LABEL = "chaos.value"
 IMAGE, NETWORK = "busybox", "chaos"
-PATIENCE = 8.0
+CALL_TIMEOUT = 8.0
 """Seconds that a call may take; then its client goes to another manager."""
-GENERATION = 25.0
+GENERATION_SECONDS = 25.0
 """Seconds for which names are used; operations without an answer make old histories costly to judge."""
 SERVICES, CONFIGS = 2, 3
 """Names of a generation."""
-KEPT = "keep-"
+PERMANENT_PREFIX = "keep-"
 """Names of configs that nobody changes or removes."""
-MOST_REPLICAS = 3
+MAX_REPLICAS = 3
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -58,7 +58,7 @@ class Record:
     """What all clients of a run were told."""
 
     history: dict[Key, list[Operation]] = field(default_factory=lambda: defaultdict(list))
-    surprises: list[str] = field(default_factory=list[str])
+    unexpected_errors: list[str] = field(default_factory=list[str])
     """Answers that no fault explains."""
     replicas: dict[str, int] = field(default_factory=dict[str, int])
     """Value of a service -> how many replicas were written with it."""
@@ -83,12 +83,12 @@ def service_spec(name: str, value: str, replicas: int, image: str) -> ServiceSpe
         networks=(NetworkAttachmentSpec(target=NETWORK),),
         restart=RestartPolicy(delay=0.2),
     )
-    return ServiceSpec(name=name, labels={VALUE: value}, task=task, mode=ServiceMode(replicas=replicas))
+    return ServiceSpec(name=name, labels={VALUE_LABEL: value}, task=task, mode=ServiceMode(replicas=replicas))
 
 
 def value_of(obj: Object) -> str:
     assert isinstance(obj, Service | Config)
-    return obj.spec.labels[VALUE]
+    return obj.spec.labels[VALUE_LABEL]
 
 
 class Caller:
@@ -98,7 +98,7 @@ class Caller:
         self.name = name
         self._machines = machines
         self._record = record
-        self._at = first
+        self._manager_index = first
         self._client: Client | None = None
 
     async def close(self) -> None:
@@ -109,11 +109,11 @@ class Caller:
     async def _connected(self) -> Client:
         """A connection to a manager; waits while there is no socket anywhere. Nothing is sent yet."""
         while self._client is None:
-            machine = self._machines[self._at % len(self._machines)]
+            machine = self._machines[self._manager_index % len(self._machines)]
             try:
-                self._client = Client.local(machine.run / "pyswarm.sock", PATIENCE)
+                self._client = Client.local(machine.run / "pyswarm.sock", CALL_TIMEOUT)
             except PyswarmError:
-                self._at += 1
+                self._manager_index += 1
                 await asyncio.sleep(0.05)
         return self._client
 
@@ -124,7 +124,7 @@ class Caller:
         called = loop.time()
         result: object = None
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(CALL_TIMEOUT):
                 result = await work(client)
             if isinstance(result, Service) and result.pending_delete:
                 raise NotFound("it is being removed")
@@ -135,27 +135,27 @@ class Caller:
         except Conflict as error:
             answer = "gone" if "being removed" in str(error) else "refused"
         except asyncio.CancelledError:
-            self._unanswered(key, action, called)
+            self._record_unanswered(key, action, called)
             raise
         except (Unavailable, TimeoutError):
-            await self._no_answer(key, action, called)
+            await self._fail_over(key, action, called)
             return None
         except PyswarmError as error:
-            self._record.surprises.append(
+            self._record.unexpected_errors.append(
                 f"{self.name}: {action} of {key.name}: {type(error).__name__}: {error}"
             )
-            await self._no_answer(key, action, called)
+            await self._fail_over(key, action, called)
             return None
         self._record.history[key].append(Operation(self.name, action, answer, called, loop.time()))
         return result
 
-    async def _no_answer(self, key: Key, action: Action, called: float) -> None:
-        self._unanswered(key, action, called)
-        self._at += 1
+    async def _fail_over(self, key: Key, action: Action, called: float) -> None:
+        self._record_unanswered(key, action, called)
+        self._manager_index += 1
         await self.close()
         await asyncio.sleep(0.05)
 
-    def _unanswered(self, key: Key, action: Action, called: float) -> None:
+    def _record_unanswered(self, key: Key, action: Action, called: float) -> None:
         if not isinstance(action, Read):
             self._record.history[key].append(Operation(self.name, action, None, called, NEVER))
 
@@ -165,13 +165,13 @@ class Caller:
 
 
 class Names:
-    """The names in use: a few at a time, new ones every GENERATION seconds."""
+    """The names in use: a few at a time, new ones every GENERATION_SECONDS."""
 
     def __init__(self, begin: float) -> None:
         self._begin = begin
 
     def generation(self, now: float) -> int:
-        return int((now - self._begin) / GENERATION)
+        return int((now - self._begin) / GENERATION_SECONDS)
 
     def keys(self, generation: int) -> tuple[Key, ...]:
         return tuple(
@@ -193,7 +193,7 @@ class Writer(Caller):
         machines: Sequence[Machine],
         record: Record,
         names: Names,
-        chance: random.Random,
+        rng: random.Random,
         first: int,
         image: str,
     ) -> None:
@@ -201,7 +201,7 @@ class Writer(Caller):
         super().__init__(name, machines, record, first)
         self._image = image
         self._names = names
-        self._chance = chance
+        self._rng = rng
         self._swept = 0
 
     async def run(self) -> None:
@@ -209,38 +209,38 @@ class Writer(Caller):
         while True:
             generation = self._names.generation(asyncio.get_running_loop().time())
             await self._sweep(generation - 1)
-            key = self._chance.choice(self._names.keys(generation))
-            roll = self._chance.random()
+            key = self._rng.choice(self._names.keys(generation))
+            roll = self._rng.random()
             if roll < 0.15:
-                await self._keep()
+                await self._create_permanent()
             elif roll < 0.35:
                 await self._create(key)
             elif roll < 0.90:
                 await self._change(key)
             else:
                 await self._remove(key)
-            await asyncio.sleep(self._chance.uniform(0.0, 0.25))
+            await asyncio.sleep(self._rng.uniform(0.0, 0.25))
 
-    def _value(self) -> tuple[str, int]:
+    def _new_value(self) -> tuple[str, int]:
         """A value that nobody has written, and replicas to write with it."""
         value = f"{self.name}.{next(_values)}"
-        replicas = self._chance.randint(0, MOST_REPLICAS)
+        replicas = self._rng.randint(0, MAX_REPLICAS)
         self._record.replicas[value] = replicas
         return value, replicas
 
-    async def _keep(self) -> None:
+    async def _create_permanent(self) -> None:
         """A config that nobody changes or removes: a loss shows."""
-        value, _ = self._value()
-        key = Key("config", f"{KEPT}{value.replace('.', '-')}")
-        spec = ConfigSpec(name=key.name, data=b"x", labels={VALUE: value})
+        value, _ = self._new_value()
+        key = Key("config", f"{PERMANENT_PREFIX}{value.replace('.', '-')}")
+        spec = ConfigSpec(name=key.name, data=b"x", labels={VALUE_LABEL: value})
         await self.call(key, Create(value), lambda client: client.create(spec))
 
     async def _create(self, key: Key) -> None:
-        value, replicas = self._value()
+        value, replicas = self._new_value()
         spec = (
             service_spec(key.name, value, replicas, self._image)
             if key.kind == "service"
-            else ConfigSpec(name=key.name, data=b"x", labels={VALUE: value})
+            else ConfigSpec(name=key.name, data=b"x", labels={VALUE_LABEL: value})
         )
         await self.call(key, Create(value), lambda client: client.create(spec, resolve_image="never"))
 
@@ -248,11 +248,11 @@ class Writer(Caller):
         found = await self.read(key)
         if found is None:
             return
-        value, replicas = self._value()
+        value, replicas = self._new_value()
         spec = (
             service_spec(key.name, value, replicas, self._image)
             if isinstance(found, Service)
-            else replace(found.spec, labels={VALUE: value})  # type: ignore[union-attr]
+            else replace(found.spec, labels={VALUE_LABEL: value})  # type: ignore[union-attr]
         )
         await self.call(
             key,
@@ -276,23 +276,23 @@ class Reader(Caller):
     """Reads, one manager after the other."""
 
     def __init__(
-        self, name: str, machines: Sequence[Machine], record: Record, names: Names, chance: random.Random
+        self, name: str, machines: Sequence[Machine], record: Record, names: Names, rng: random.Random
     ) -> None:
         super().__init__(name, machines, record)
         self._names = names
-        self._chance = chance
+        self._rng = rng
 
     async def run(self) -> None:
         """Until cancelled."""
         while True:
             generation = self._names.generation(asyncio.get_running_loop().time())
-            await self.read(self._chance.choice(self._names.keys(generation)))
-            self._at += 1
+            await self.read(self._rng.choice(self._names.keys(generation)))
+            self._manager_index += 1
             await self.close()
-            await asyncio.sleep(self._chance.uniform(0.0, 0.1))
+            await asyncio.sleep(self._rng.uniform(0.0, 0.1))
 
 
-async def judge(machines: Sequence[Machine], record: Record) -> None:
+async def read_final_state(machines: Sequence[Machine], record: Record) -> None:
     """Write down what is there at the end, of every key that was ever written; each manager tells of some."""
     callers = [Caller(f"judge-{m.name}", [m], record) for m in machines]
     called = asyncio.get_running_loop().time()
@@ -300,7 +300,7 @@ async def judge(machines: Sequence[Machine], record: Record) -> None:
         kept = {config.spec.name: value_of(config) for config in await client.configs()}
     answered = asyncio.get_running_loop().time()
     for number, key in enumerate(sorted(record.history)):
-        if key.name.startswith(KEPT):
+        if key.name.startswith(PERMANENT_PREFIX):
             read = Operation("judge", Read(), kept.get(key.name), called, answered)
             record.history[key].append(read)
         else:

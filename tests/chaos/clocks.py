@@ -18,16 +18,16 @@ from pyswarm.errors import MissingProgram
 LIBRARY = "faketime/libfaketimeMT.so.1"
 DELAY = 1.0
 """Seconds until running programs see a new time."""
-_CLOCKWORK = Path(__file__).parent / "clockwork"
-_SHARED = Path("/dev/shm")
+_SITECUSTOMIZE = Path(__file__).parent / "clockwork"
+_SHARED_MEMORY = Path("/dev/shm")
 
 
-def give(machine: Machine, seconds: int = 0) -> None:
+def attach(machine: Machine, seconds: int = 0) -> None:
     """Give a machine a clock, before anything runs on it; it is `seconds` off."""
     library = next(iter(sorted(Path("/usr/lib").glob(f"*/{LIBRARY}"))), None)
     if library is None:
         raise MissingProgram("libfaketime", "faketime", "it sets the clocks of a lab's machines")
-    path = [str(_CLOCKWORK), *filter(None, [os.environ.get("PYTHONPATH")])]
+    path = [str(_SITECUSTOMIZE), *filter(None, [os.environ.get("PYTHONPATH")])]
     variables = {
         "LD_PRELOAD": str(library),
         "FAKETIME_TIMESTAMP_FILE": str(_file(machine)),
@@ -36,11 +36,11 @@ def give(machine: Machine, seconds: int = 0) -> None:
         "FAKETIME_SKIP_CMDS": "conmon,runc,crun,etcd,buildah",
         "PYTHONPATH": os.pathsep.join(path),
     }
-    step(machine, seconds)
+    set_offset(machine, seconds)
     (machine.directory / "environment.json").write_text(json.dumps(variables))
 
 
-def step(machine: Machine, seconds: int) -> None:
+def set_offset(machine: Machine, seconds: int) -> None:
     """Set its clock: so many seconds fast or slow."""
     fresh = _file(machine).with_suffix(".new")
     fresh.write_text(f"{seconds:+d}\n")
@@ -53,7 +53,7 @@ def _file(machine: Machine) -> Path:
 
 def clear() -> None:
     """Remove the shared memory that libfaketime leaves behind in processes that were killed."""
-    for path in (*_SHARED.glob("faketime_shm_*"), *_SHARED.glob("sem.faketime_sem_*")):
+    for path in (*_SHARED_MEMORY.glob("faketime_shm_*"), *_SHARED_MEMORY.glob("sem.faketime_sem_*")):
         if not Path(f"/proc/{path.name.rpartition('_')[2]}").exists():
             with contextlib.suppress(FileNotFoundError):
                 path.unlink()

@@ -14,7 +14,7 @@ MIB = 1024 * 1024
 _FILLER = "filler"
 
 
-def give(machine: Machine, mib: int) -> None:
+def attach(machine: Machine, mib: int) -> None:
     """Make and mount it, before anything runs there. `Lab.down` unmounts it and removes the image."""
     with _image(machine).open("wb") as file:
         file.truncate(mib * MIB)
@@ -49,7 +49,7 @@ def free(machine: Machine) -> None:
         (machine.state / _FILLER).unlink()
 
 
-def break_down(machine: Machine) -> None:
+def inject_error(machine: Machine) -> None:
     """The kernel finds an error on it and makes it read-only."""
     Path(f"/sys/fs/ext4/{Path(_device(machine)).name}/trigger_fs_error").write_text("1")
 

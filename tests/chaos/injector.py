@@ -26,11 +26,11 @@ from tests.e2e.lab_cluster import containers_of
 from tests.e2e.machine import processes
 
 Undo = Callable[[], None]
-ASK = 1.0
+LEADER_QUERY_TIMEOUT = 1.0
 """Seconds that a manager has to say whether it leads."""
 
 
-def nothing() -> None:
+def no_undo() -> None:
     """What is to be undone of a fault that is over at once."""
 
 
@@ -43,7 +43,7 @@ class Injector:
         self._lab = lab
         self._members = members
         self._note = note
-        self._dark: set[str] = set()
+        self._powered_off: set[str] = set()
         """Machines without power."""
         self._tables = 0
         self._has_netem: bool | None = None
@@ -54,16 +54,16 @@ class Injector:
         async with asyncio.TaskGroup() as group:
             for fault in faults:
                 await asyncio.sleep(max(0.0, begin + fault.at - asyncio.get_running_loop().time()))
-                group.create_task(self._inflict(fault))
+                group.create_task(self._inject(fault))
 
-    async def _inflict(self, fault: Fault) -> None:
+    async def _inject(self, fault: Fault) -> None:
         machine = await self._machine(fault.machine)
-        if machine is None or (fault.machine and machine.name in self._dark | self._members.away):
+        if machine is None or (fault.machine and machine.name in self._powered_off | self._members.away):
             self._note(f"left out, for there is no such machine now: {fault}")
             return
         self._note(f"{fault}" + (f" ({machine.name})" if fault.machine == LEADER else ""))
         try:
-            async with self._members.change(fault.kind, machine) or self._done(fault, machine):
+            async with self._members.change(fault.kind, machine) or self._applied(fault, machine):
                 await asyncio.sleep(fault.lasts)
         except NoEffect as reason:
             self._note(f"did nothing, for {reason}: {fault}")
@@ -72,7 +72,7 @@ class Injector:
         self._note(f"over: {fault.kind} {machine.name if fault.machine else ''}")
 
     @asynccontextmanager
-    async def _done(self, fault: Fault, machine: Machine) -> AsyncGenerator[None]:
+    async def _applied(self, fault: Fault, machine: Machine) -> AsyncGenerator[None]:
         undo = await asyncio.to_thread(self._begin, fault, machine)
         try:
             yield
@@ -85,7 +85,10 @@ class Injector:
         managers = [m for m in self._lab.machines if m.role == "manager"]
         for machine in managers:
             with contextlib.suppress(PyswarmError, TimeoutError):
-                async with asyncio.timeout(ASK), Client.local(machine.run / "pyswarm.sock", ASK) as client:
+                async with (
+                    asyncio.timeout(LEADER_QUERY_TIMEOUT),
+                    Client.local(machine.run / "pyswarm.sock", LEADER_QUERY_TIMEOUT) as client,
+                ):
                     if (await client.info()).is_leader:
                         return machine
         return None
@@ -95,26 +98,30 @@ class Injector:
         match fault.kind:
             case "kill":
                 self._signal(machine, fault.part, signal.SIGKILL)
-                return nothing
+                return no_undo
             case "pause":
                 return self._pause(machine, fault.part)
             case "isolate":
-                return self._rules(self._cuts([machine], [m for m in self._lab.machines if m != machine]))
+                return self._install_rules(
+                    self._partition_rules([machine], [m for m in self._lab.machines if m != machine])
+                )
             case "split":
                 side = [machine, *others]
-                return self._rules(self._cuts(side, [m for m in self._lab.machines if m not in side]))
+                return self._install_rules(
+                    self._partition_rules(side, [m for m in self._lab.machines if m not in side])
+                )
             case "one way":
-                return self._rules({machine: [f"ip daddr {o.address} drop" for o in others]})
+                return self._install_rules({machine: [f"ip daddr {o.address} drop" for o in others]})
             case "loss":
-                return self._lose(machine, others, fault.amount)
+                return self._drop_packets(machine, others, fault.amount)
             case "delay":
                 return self._delay(machine, others, fault.amount)
             case "full disk":
                 disks.fill(machine)
                 return functools.partial(disks.free, machine)
             case "clock":
-                clocks.step(machine, fault.amount)
-                return functools.partial(clocks.step, machine, 0)
+                clocks.set_offset(machine, fault.amount)
+                return functools.partial(clocks.set_offset, machine, 0)
             case "power cut":
                 return self._cut_power(machine)
             case _:
@@ -155,38 +162,38 @@ class Injector:
         return resume
 
     def _cut_power(self, machine: Machine) -> Undo:
-        self._dark.add(machine.name)
+        self._powered_off.add(machine.name)
         machine.kill()
 
         def boot() -> None:
             machine.start()
-            self._dark.discard(machine.name)
+            self._powered_off.discard(machine.name)
 
         return boot
 
     # ------------------------------------------------------------------------------ the network
 
-    def _cuts(self, one: Sequence[Machine], other: Sequence[Machine]) -> dict[Machine, list[str]]:
+    def _partition_rules(self, one: Sequence[Machine], other: Sequence[Machine]) -> dict[Machine, list[str]]:
         """Rules on both sides: what each sends to the other side is lost."""
         pairs = [(here, other) for here in one] + [(here, one) for here in other]
-        return {here: [f"ip daddr {there.address} drop" for there in far] for here, far in pairs}
+        return {here: [f"ip daddr {there.address} drop" for there in peers] for here, peers in pairs}
 
-    def _lose(self, machine: Machine, others: Sequence[Machine], percent: int) -> Undo:
+    def _drop_packets(self, machine: Machine, others: Sequence[Machine], percent: int) -> Undo:
         some = f"numgen random mod 100 < {percent} drop"
         both = [(machine, other) for other in others] + [(other, machine) for other in others]
-        return self._rules({here: [f"ip daddr {there.address} {some}"] for here, there in both})
+        return self._install_rules({here: [f"ip daddr {there.address} {some}"] for here, there in both})
 
     def _delay(self, machine: Machine, others: Sequence[Machine], milliseconds: int) -> Undo:
         """On all that the machine sends. Where the kernel has no netem a fifth is lost instead, which delays, too."""
         discipline = ("dev", "eth0", "root", "netem", "delay", f"{milliseconds}ms")
         if machine.exec("tc", "qdisc", "add", *discipline).returncode == 0:
-            return lambda: void(machine.exec("tc", "qdisc", "delete", *discipline))
+            return lambda: discard(machine.exec("tc", "qdisc", "delete", *discipline))
         if self._has_netem is None:
             self._has_netem = False
             self._note("this kernel has no netem: packets are lost where they were to be delayed")
-        return self._lose(machine, others, 20)
+        return self._drop_packets(machine, others, 20)
 
-    def _rules(self, rules: dict[Machine, list[str]]) -> Undo:
+    def _install_rules(self, rules: dict[Machine, list[str]]) -> Undo:
         """Rules before all others on what the machines send, in a table of this fault's own."""
         self._tables += 1
         table = f"chaos{self._tables}"
@@ -216,5 +223,5 @@ def _dropped(table: str) -> int:
     return sum(word["counter"]["packets"] for word in words if "counter" in word)
 
 
-def void(result: object) -> None:
+def discard(result: object) -> None:
     """Drop a result."""

@@ -34,9 +34,9 @@ from tests.chaos.plan import Kind
 from tests.e2e.machine import processes
 
 T = TypeVar("T")
-ANSWER = 5.0
+CALL_TIMEOUT = 5.0
 """Seconds that a manager has to answer; then the next one is asked."""
-PATIENCE = 150.0
+CHANGE_TIMEOUT = 150.0
 """Seconds until a change must have been accepted, amid whatever faults there are."""
 
 
@@ -58,50 +58,54 @@ class Members:
         """None for kinds that change no membership. Entering raises NoEffect where the managers refuse."""
         match kind:
             case "demote":
-                return self._alone(self._with(machine, role="worker"))
+                return self._exclusively(self._with_spec(machine, role="worker"))
             case "promote":
-                return self._with(machine, role="manager")
+                return self._with_spec(machine, role="manager")
             case "drain":
-                return self._with(machine, availability="drain")
+                return self._with_spec(machine, availability="drain")
             case "leave":
-                return self._alone(self._gone(machine, self._leave))
+                return self._exclusively(self._replaced(machine, self._leave))
             case "lose":
-                return self._alone(self._gone(machine, self._lose))
+                return self._exclusively(self._replaced(machine, self._lose))
             case "rotate tokens":
-                return self._new_tokens()
+                return self._rotate_tokens()
             case "rotate root":
-                return self._new_root()
+                return self._rotate_root()
             case _:
                 return None
 
     # ------------------------------------------------------------------------------ asking
 
-    async def ask(self, work: Callable[[Client], Awaitable[T]], *, insist: bool = True) -> T:
+    async def call(self, work: Callable[[Client], Awaitable[T]], *, retry_refused: bool = True) -> T:
         """What the first manager says that answers. Where they refuse it is tried again, too, or with `insist` off
         ends in NoEffect. Raises NotFound."""
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + PATIENCE
+        deadline = loop.time() + CHANGE_TIMEOUT
         reason = "there is no manager"
         while loop.time() < deadline:
             for machine in self._lab.machines:
                 try:
                     async with (
-                        asyncio.timeout(ANSWER),
-                        Client.local(machine.run / "pyswarm.sock", ANSWER) as client,
+                        asyncio.timeout(CALL_TIMEOUT),
+                        Client.local(machine.run / "pyswarm.sock", CALL_TIMEOUT) as client,
                     ):
                         return await work(client)
                 except NotFound:
                     raise
                 except (PyswarmError, TimeoutError) as error:
                     reason = f"{type(error).__name__}: {error}"
-                    if isinstance(error, Conflict) and "changed meanwhile" not in reason and not insist:
+                    if (
+                        isinstance(error, Conflict)
+                        and "changed meanwhile" not in reason
+                        and not retry_refused
+                    ):
                         raise NoEffect(reason) from error
             await asyncio.sleep(0.2)
-        raise AssertionError(f"no manager did within {PATIENCE:.0f} s what was asked: {reason}")
+        raise AssertionError(f"no manager did within {CHANGE_TIMEOUT:.0f} s what was asked: {reason}")
 
-    async def _set(self, machine: Machine, *, insist: bool, **spec: Any) -> None:
+    async def _update_node(self, machine: Machine, *, retry_refused: bool, **spec: Any) -> None:
         """Change a node's spec, if it is a node."""
-        id = _id(machine)
+        id = _node_id(machine)
 
         async def work(client: Client) -> None:
             node = await client.get(Node, id)
@@ -110,43 +114,47 @@ class Members:
 
         if id:
             with contextlib.suppress(NotFound):
-                await self.ask(work, insist=insist)
+                await self.call(work, retry_refused=retry_refused)
 
     # ------------------------------------------------------------------------------ changes
 
     @asynccontextmanager
-    async def _alone(self, change: AbstractAsyncContextManager[None]) -> AsyncGenerator[None]:
+    async def _exclusively(self, change: AbstractAsyncContextManager[None]) -> AsyncGenerator[None]:
         if self._changing.locked():
             raise NoEffect("another machine is away")
         async with self._changing:
             async with change:
                 yield
-            await self._until_voters()
+            await self._wait_for_voters()
 
-    async def _until_voters(self) -> None:
+    async def _wait_for_voters(self) -> None:
         """Until all are managers again who are so at home: until then one more that is lost takes the quorum along."""
         names = {machine.name for machine in self._lab.machines if machine.role == "manager"}
-        deadline = asyncio.get_running_loop().time() + PATIENCE
+        deadline = asyncio.get_running_loop().time() + CHANGE_TIMEOUT
         while asyncio.get_running_loop().time() < deadline:
             await asyncio.sleep(1.0)  # first, too: a member may just be on its way out
-            nodes = await self.ask(lambda client: client.nodes())
+            nodes = await self.call(lambda client: client.nodes())
             voters = {n.description.hostname for n in nodes if n.manager_status and n.manager_status.raft_id}
             if names <= voters:
                 return
-        raise AssertionError(f"not within {PATIENCE:.0f} s: {', '.join(sorted(names))} are managers again")
+        raise AssertionError(
+            f"not within {CHANGE_TIMEOUT:.0f} s: {', '.join(sorted(names))} are managers again"
+        )
 
     @asynccontextmanager
-    async def _with(self, machine: Machine, **spec: Any) -> AsyncGenerator[None]:
+    async def _with_spec(self, machine: Machine, **spec: Any) -> AsyncGenerator[None]:
         """Another role or availability than at home."""
-        home = {"role": machine.role, "availability": "active"}
-        await self._set(machine, insist=False, **spec)
+        original = {"role": machine.role, "availability": "active"}
+        await self._update_node(machine, retry_refused=False, **spec)
         yield
-        await self._set(machine, insist=True, **{key: home[key] for key in spec})
+        await self._update_node(machine, retry_refused=True, **{key: original[key] for key in spec})
 
     @asynccontextmanager
-    async def _gone(self, machine: Machine, go: Callable[[Machine], Awaitable[None]]) -> AsyncGenerator[None]:
+    async def _replaced(
+        self, machine: Machine, go: Callable[[Machine], Awaitable[None]]
+    ) -> AsyncGenerator[None]:
         """The machine leaves or dies; its record is removed, and another machine joins in its place."""
-        id = _id(machine)
+        id = _node_id(machine)
         self.away.add(machine.name)
         await go(machine)
         await self._remove(id)
@@ -167,15 +175,15 @@ class Members:
 
     async def _remove(self, id: str) -> None:
         with contextlib.suppress(NotFound):
-            await self.ask(lambda client: client.remove("node", id, force=True))
+            await self.call(lambda client: client.remove("node", id, force=True))
 
     async def _join(self, machine: Machine) -> None:
         """With the token of its role at home, by one manager after the other until one lets it in."""
-        deadline = asyncio.get_running_loop().time() + PATIENCE
+        deadline = asyncio.get_running_loop().time() + CHANGE_TIMEOUT
         number = 0
         while asyncio.get_running_loop().time() < deadline:
             await asyncio.to_thread(_boot, machine)
-            tokens = await self.ask(lambda client: client.join_tokens())
+            tokens = await self.call(lambda client: client.join_tokens())
             token = tokens.manager if machine.role == "manager" else tokens.worker
             *arguments, _ = self._lab.join_arguments(machine, token)
             remote = tokens.addresses[number % len(tokens.addresses)]
@@ -185,27 +193,27 @@ class Members:
             self._note(f"{machine.name} could not join by {remote}: {result.stderr.strip()}")
             await self._leave(machine)
             number += 1
-        raise AssertionError(f"{machine.name} could not join within {PATIENCE:.0f} s")
+        raise AssertionError(f"{machine.name} could not join within {CHANGE_TIMEOUT:.0f} s")
 
     @asynccontextmanager
-    async def _new_tokens(self) -> AsyncGenerator[None]:
-        before = await self.ask(lambda client: client.join_tokens())
+    async def _rotate_tokens(self) -> AsyncGenerator[None]:
+        before = await self.call(lambda client: client.join_tokens())
         request = RotateRequest(worker_token=True, manager_token=True)
-        after = await self.ask(lambda client: client.join_tokens(request))
+        after = await self.call(lambda client: client.join_tokens(request))
         assert {before.worker, before.manager}.isdisjoint((after.worker, after.manager))
         yield
 
     @asynccontextmanager
-    async def _new_root(self) -> AsyncGenerator[None]:
-        await self.ask(lambda client: client.rotate_ca(), insist=False)
+    async def _rotate_root(self) -> AsyncGenerator[None]:
+        await self.call(lambda client: client.rotate_ca(), retry_refused=False)
         yield
 
     # ------------------------------------------------------------------------------ the judgement
 
-    async def tidy(self) -> None:
+    async def remove_failed_joins(self) -> None:
         """Remove the records of attempts to join that came to nothing, as `pyswarm join` says."""
-        ids = {_id(machine) for machine in self._lab.machines}
-        for node in await self.ask(lambda client: client.nodes()):
+        ids = {_node_id(machine) for machine in self._lab.machines}
+        for node in await self.call(lambda client: client.nodes()):
             if node.id not in ids:
                 assert node.status.state != NodeState.READY, f"node {node.id} is ready, and no machine is it"
                 self._note(f"an attempt to join has left the record {node.id}")
@@ -214,21 +222,21 @@ class Members:
     async def disagreement(self) -> str:
         """Where the records, the certificates, Raft's members and the machines do not tell the same; "" if they do."""
         managers = [machine for machine in self._lab.machines if machine.role == "manager"]
-        async with Client.local(managers[0].run / "pyswarm.sock", ANSWER) as client:
+        async with Client.local(managers[0].run / "pyswarm.sock", CALL_TIMEOUT) as client:
             info, nodes = await client.info(), await client.nodes()
         assert info.cluster is not None
         by_id = {node.id: node for node in nodes}
-        if by_id.keys() != {_id(machine) for machine in self._lab.machines}:
+        if by_id.keys() != {_node_id(machine) for machine in self._lab.machines}:
             return f"the records are of {', '.join(sorted(n.description.hostname for n in nodes))}"
         rotation = progress(info.cluster, nodes)
         if not rotation.done:
             return f"the root CA is being replaced: {rotation}"
         root = info.cluster.root_ca.cert
-        wrong = [_wrong_with(machine, by_id[_id(machine)], root) for machine in self._lab.machines]
-        return "; ".join(filter(None, wrong)) or await _wrong_with_raft(managers)
+        wrong = [_node_mismatches(machine, by_id[_node_id(machine)], root) for machine in self._lab.machines]
+        return "; ".join(filter(None, wrong)) or await _raft_mismatches(managers)
 
 
-def _id(machine: Machine) -> str:
+def _node_id(machine: Machine) -> str:
     """The machine's identity in the cluster; "" while it has none."""
     try:
         return nodeconfig.load(machine.state).node_id
@@ -251,15 +259,15 @@ def _boot(machine: Machine) -> None:
         machine.start()
 
 
-def _wrong_with(machine: Machine, node: Node, root: str) -> str:
+def _node_mismatches(machine: Machine, node: Node, root: str) -> str:
     """What a node's record and its machine do not agree on."""
     config = nodeconfig.load(machine.state)
-    who = pki.identity(config.cert("node.pem"))
+    identity = pki.identity(config.cert("node.pem"))
     expected = {
-        "role": (machine.role, node.spec.role, node.role, config.role, who.role),
+        "role": (machine.role, node.spec.role, node.role, config.role, identity.role),
         "name": (machine.name, node.description.hostname),
-        "identity": (node.id, who.node_id),
-        "certificate": (node.certificate_serial, who.serial),
+        "identity": (node.id, identity.node_id),
+        "certificate": (node.certificate_serial, identity.serial),
         "roots": (root, config.cert("ca.pem").decode()),
         "issuer": (pki.key_id(root), pki.issuer_id(config.cert("node.pem"), root)),
         "availability": ("active", node.spec.availability),
@@ -269,7 +277,7 @@ def _wrong_with(machine: Machine, node: Node, root: str) -> str:
     return f"{machine.name}: {', '.join(wrong)}" if wrong else ""
 
 
-async def _wrong_with_raft(managers: Sequence[Machine]) -> str:
+async def _raft_mismatches(managers: Sequence[Machine]) -> str:
     """The managers are the voters, there is no other member, and none trusts a root that is no more."""
     config = nodeconfig.load(managers[0].state)
     store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config))
@@ -277,22 +285,22 @@ async def _wrong_with_raft(managers: Sequence[Machine]) -> str:
         members = await Membership(store.client).status()
     finally:
         await store.close()
-    names = {_id(machine): machine.name for machine in managers}
+    names = {_node_id(machine): machine.name for machine in managers}
     if sorted(member.name for member in members) != sorted(names):
         return f"Raft's members are {[names.get(m.name, m.name) for m in members]}"
     wrong = [names[m.name] for m in members if m.learner or not m.reachable]
     if wrong:
         return f"not well in Raft: {', '.join(wrong)}"
-    old = [machine.name for machine in managers if _started(machine) < _trusted(machine)]
+    old = [machine.name for machine in managers if _etcd_started_at(machine) < _roots_written_at(machine)]
     return f"etcd has not been started since its roots changed: {', '.join(old)}" if old else ""
 
 
-def _trusted(machine: Machine) -> float:
+def _roots_written_at(machine: Machine) -> float:
     """When the roots that it trusts were written, in seconds since the epoch."""
     return (nodeconfig.load(machine.state).certs / "ca.pem").stat().st_mtime
 
 
-def _started(machine: Machine) -> float:
+def _etcd_started_at(machine: Machine) -> float:
     """When its etcd was started, rounded up to a second; 0 while there is none."""
     pid = next((p for p, a in processes(f"{machine.state}/etcd").items() if a[0].endswith("etcd")), None)
     if pid is None:

@@ -33,9 +33,9 @@ Kind = Literal[
 ]
 """`lose`: the machine dies for good, is removed from the cluster, and another joins in its place."""
 LEADER = "leader"
-PARTS = ("manager", "etcd", "agent", "supervisor", "conmon", "container")
+KILLABLE = ("manager", "etcd", "agent", "supervisor", "conmon", "container")
 """What can be killed. The agent and the manager start the supervisor again, it starts them, the manager etcd."""
-PAUSED = ("manager", "etcd", "agent", "conmon")
+PAUSABLE = ("manager", "etcd", "agent", "conmon")
 QUIET_START, QUIET_END = 2.0, 4.0
 """Seconds of the run in which no fault begins."""
 
@@ -71,27 +71,27 @@ def plan(
     seed: int, duration: float, managers: Sequence[str], workers: Sequence[str], disks: Sequence[str]
 ) -> tuple[Fault, ...]:
     """The faults of a run, in order of their begin. `disks` are the machines whose disk may be filled."""
-    chance = random.Random(seed)
-    chooser = _Chooser(chance, tuple(managers), tuple(workers), tuple(disks))
+    rng = random.Random(seed)
+    chooser = _Chooser(rng, tuple(managers), tuple(workers), tuple(disks))
     faults: list[Fault] = []
     now = QUIET_START
     while now < duration - QUIET_END:
         fault = chooser.fault(now)
         lasts = min(fault.lasts, duration - now)
         faults.append(Fault(now, lasts, fault.kind, fault.machine, fault.part, fault.others, fault.amount))
-        now += chance.uniform(0.3, 2.0) + (lasts if chance.random() < 0.75 else 0.0)
+        now += rng.uniform(0.3, 2.0) + (lasts if rng.random() < 0.75 else 0.0)
     return tuple(faults)
 
 
 class _Chooser:
     def __init__(
         self,
-        chance: random.Random,
+        rng: random.Random,
         managers: tuple[str, ...],
         workers: tuple[str, ...],
         disks: tuple[str, ...],
     ) -> None:
-        self._chance = chance
+        self._rng = rng
         self._managers = managers
         self._workers = workers
         self._machines = (*managers, *workers)
@@ -118,43 +118,43 @@ class _Chooser:
 
     def fault(self, at: float) -> Fault:
         kinds, weights = zip(*self._kinds, strict=True)
-        kind: Kind = self._chance.choices(kinds, weights)[0]
-        lasts = round(self._chance.choice((0.5, 1.5, 3.0, 6.0)) * self._chance.uniform(0.7, 1.3), 2)
+        kind: Kind = self._rng.choices(kinds, weights)[0]
+        lasts = round(self._rng.choice((0.5, 1.5, 3.0, 6.0)) * self._rng.uniform(0.7, 1.3), 2)
         match kind:
             case "kill":
-                part = self._chance.choice(PARTS)
+                part = self._rng.choice(KILLABLE)
                 return Fault(at, 0.0, kind, self._host_of(part), part)
             case "pause":
-                part = self._chance.choice(PAUSED)
+                part = self._rng.choice(PAUSABLE)
                 return Fault(at, lasts, kind, self._host_of(part), part)
             case "isolate":
                 return Fault(at, lasts, kind, self._any())
             case "split":
-                side = tuple(sorted(self._chance.sample(self._machines, len(self._machines) // 2)))
+                side = tuple(sorted(self._rng.sample(self._machines, len(self._machines) // 2)))
                 return Fault(at, lasts, kind, side[0], others=side[1:])
             case "one way" | "loss" | "delay":
-                one, other = self._chance.sample(self._machines, 2)
-                amount = {"loss": self._chance.choice((5, 20, 50)), "delay": 100}.get(kind, 0)
+                one, other = self._rng.sample(self._machines, 2)
+                amount = {"loss": self._rng.choice((5, 20, 50)), "delay": 100}.get(kind, 0)
                 return Fault(at, lasts, kind, one, others=(other,), amount=amount)
             case "clock":
-                amount = self._chance.choice((-120, -20, 20, 120))
+                amount = self._rng.choice((-120, -20, 20, 120))
                 return Fault(at, max(lasts, 3.0), kind, self._any(), amount=amount)
             case "full disk":
-                return Fault(at, lasts, kind, self._chance.choice(self._disks))
+                return Fault(at, lasts, kind, self._rng.choice(self._disks))
             case "power cut" | "drain" | "leave" | "lose":
                 return Fault(at, lasts, kind, self._any())
             case "demote":
-                return Fault(at, lasts, kind, self._chance.choice((LEADER, *self._managers)))
+                return Fault(at, lasts, kind, self._rng.choice((LEADER, *self._managers)))
             case "promote":
-                return Fault(at, lasts, kind, self._chance.choice(self._workers))
+                return Fault(at, lasts, kind, self._rng.choice(self._workers))
             case "rotate tokens" | "rotate root":
                 return Fault(at, 0.0, kind, "")
 
     def _host_of(self, part: str) -> str:
         """A machine that has such a process; the leader twice as often as chance would have it."""
         if part in ("manager", "etcd"):
-            return self._chance.choice((LEADER, *self._managers))
-        return self._chance.choice(self._machines)
+            return self._rng.choice((LEADER, *self._managers))
+        return self._rng.choice(self._machines)
 
     def _any(self) -> str:
-        return self._chance.choice((LEADER, *self._machines))
+        return self._rng.choice((LEADER, *self._machines))

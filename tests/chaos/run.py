@@ -18,7 +18,7 @@ from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from tests.chaos import clocks, disks
-from tests.chaos.clients import IMAGE, NETWORK, VALUE, Names, Reader, Record, Writer, judge
+from tests.chaos.clients import IMAGE, NETWORK, VALUE_LABEL, Names, Reader, Record, Writer, read_final_state
 from tests.chaos.injector import Injector
 from tests.chaos.linearizability import check
 from tests.chaos.members import Members
@@ -30,15 +30,15 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 MANAGERS, WORKERS = 3, 2
 DISKS = ("m3", "w2")
 """Machines with a small disk of their own."""
-DISK = 448
+DISK_MIB = 448
 """MiB of it: etcd reserves 64 for each of its logs."""
-CALM = 90.0
+RECOVERY_TIMEOUT = 90.0
 """Seconds in which a cluster without faults must be well and have what was asked of it. An agent or manager that
 failed often waits up to 10 before it is started again."""
 
 
 Note = Callable[[str], None]
-Question = Callable[[], Awaitable[str]]
+Check = Callable[[], Awaitable[str]]
 
 
 class Violated(AssertionError):
@@ -59,7 +59,7 @@ class Outcome:
     logs: Path | None = None
     """Where the machines' logs are kept, after a failure."""
 
-    def story(self) -> str:
+    def report(self) -> str:
         """For a person: how to repeat it, what happened, what is wrong."""
         again = f"python -m tests.chaos --seed {self.seed} --duration {self.duration:.0f}"
         head = f"seed {self.seed}: repeat with `{again}`"
@@ -81,9 +81,9 @@ class ChaosCluster(LabCluster):
         super().__init__("c", MANAGERS, WORKERS)
         try:
             for machine in self.lab.machines:
-                clocks.give(machine)
+                clocks.attach(machine)
                 if machine.name in DISKS:
-                    disks.give(machine, DISK)
+                    disks.attach(machine, DISK_MIB)
             self.init()
             self.lab.join_all()
             self._prepare()
@@ -129,9 +129,9 @@ def run(seed: int, duration: float, *, logs: Path | None = None, show: bool = Fa
     cluster = ChaosCluster()
     try:
         note("the cluster is up")
-        least = {machine.name: leavings(machine) for machine in cluster.lab.machines}
+        baseline = {machine.name: container_resources(machine) for machine in cluster.lab.machines}
         begin = time.monotonic()
-        asyncio.run(_Run(cluster, outcome, note, least).play())
+        asyncio.run(_Run(cluster, outcome, note, baseline).play())
     except BaseException as error:
         outcome.error = error
         if logs is not None:
@@ -147,7 +147,7 @@ def run(seed: int, duration: float, *, logs: Path | None = None, show: bool = Fa
 
 class _Run:
     def __init__(
-        self, cluster: ChaosCluster, outcome: Outcome, note: Note, least: dict[str, set[str]]
+        self, cluster: ChaosCluster, outcome: Outcome, note: Note, baseline: dict[str, set[str]]
     ) -> None:
         self._cluster = cluster
         self._lab = cluster.lab
@@ -157,30 +157,30 @@ class _Run:
         self._record = outcome.record
         self._members = Members(cluster.lab, note)
         self._note = note
-        self._least = least
+        self._baseline = baseline
 
     async def play(self) -> None:
-        await self._storm()
-        await self._calm()
-        await judge(self._cluster.managers, self._record)
+        await self._inject_faults()
+        await self._wait_for_recovery()
+        await read_final_state(self._cluster.managers, self._record)
         self._note(f"{self._record.operations} operations, {self._record.acknowledged} acknowledged writes")
-        problems = [*self._record.surprises, *self._histories()]
-        problems += await self._settled()
-        problems += await self._nothing_left()
+        problems = [*self._record.unexpected_errors, *self._check_histories()]
+        problems += await self._check_containers()
+        problems += await self._check_cleanup()
         if problems:
             raise Violated("\n".join(problems))
 
     # ------------------------------------------------------------------------------ the storm
 
-    async def _storm(self) -> None:
+    async def _inject_faults(self) -> None:
         machines = self._lab.machines
         names = [[m.name for m in machines if m.role == role] for role in ("manager", "worker")]
         faults = plan(self._seed, self._duration, names[0], names[1], DISKS)
-        chance = random.Random(self._seed)
+        rng = random.Random(self._seed)
         used = Names(asyncio.get_running_loop().time())
         image = self._cluster.image
-        clients = [Writer(f"writer{n}", machines, self._record, used, chance, n, image) for n in range(3)]
-        readers = [Reader(f"reader{n}", machines, self._record, used, chance) for n in range(2)]
+        clients = [Writer(f"writer{n}", machines, self._record, used, rng, n, image) for n in range(3)]
+        readers = [Reader(f"reader{n}", machines, self._record, used, rng) for n in range(2)]
         work = [asyncio.create_task(client.run()) for client in (*clients, *readers)]
         injector = Injector(self._lab, self._members, self._note)
         self._outcome.effects = injector.effects
@@ -196,15 +196,19 @@ class _Run:
             if not isinstance(result, asyncio.CancelledError) and isinstance(result, BaseException):
                 raise result
 
-    async def _calm(self) -> None:
+    async def _wait_for_recovery(self) -> None:
         """Wait until every manager answers, one leads, and all nodes are ready."""
-        told = ", ".join(f"{count} {kind}" for kind, count in sorted(self._outcome.effects.items()))
-        self._note(f"the faults are over: {told}")
-        await self._members.tidy()
-        await self._until(self._well, "every manager answers, one leads, and all nodes are ready")
-        await self._until(self._members.disagreement, "records, certificates and Raft agree on who is who")
+        summary = ", ".join(f"{count} {kind}" for kind, count in sorted(self._outcome.effects.items()))
+        self._note(f"the faults are over: {summary}")
+        await self._members.remove_failed_joins()
+        await self._wait_until(
+            self._health_problem, "every manager answers, one leads, and all nodes are ready"
+        )
+        await self._wait_until(
+            self._members.disagreement, "records, certificates and Raft agree on who is who"
+        )
 
-    async def _well(self) -> str:
+    async def _health_problem(self) -> str:
         """What is not well yet; "" if all is."""
         leaders: list[str] = []
         nodes: Sequence[Node] = ()
@@ -219,24 +223,24 @@ class _Run:
         down = [n.description.hostname for n in nodes if n.status.state != NodeState.READY]
         return f"not ready: {', '.join(down)}" if down else ""
 
-    async def _until(self, question: Question, what: str) -> None:
+    async def _wait_until(self, find_problem: Check, what: str) -> None:
         """Ask until the answer is "", which is what is still wrong."""
         begin = time.monotonic()
         wrong = ""
-        while time.monotonic() < begin + CALM:
+        while time.monotonic() < begin + RECOVERY_TIMEOUT:
             try:
-                wrong = await question()
+                wrong = await find_problem()
             except PyswarmError as error:
                 wrong = str(error)
             if not wrong:
                 self._note(f"{what}, after {time.monotonic() - begin:.1f} s")
                 return
             await asyncio.sleep(0.2)
-        raise Violated(f"not within {CALM:.0f} s: {what}: {wrong}")
+        raise Violated(f"not within {RECOVERY_TIMEOUT:.0f} s: {what}: {wrong}")
 
     # ------------------------------------------------------------------------------ the judgement
 
-    def _histories(self) -> list[str]:
+    def _check_histories(self) -> list[str]:
         found: list[str] = []
         for key, history in sorted(self._record.history.items()):
             verdict = check(history, LINGERING if key.kind == "service" else OBJECT)
@@ -244,20 +248,22 @@ class _Run:
                 found.append(f"{key.kind} {key.name}: {verdict}")
         return found
 
-    async def _settled(self) -> list[str]:
+    async def _check_containers(self) -> list[str]:
         """What is wrong with the tasks and containers."""
         try:
-            await self._until(self._exact, "the containers are exactly the desired ones, one for each slot")
+            await self._wait_until(
+                self._container_mismatches, "the containers are exactly the desired ones, one for each slot"
+            )
         except Violated as error:
             return [str(error)]
         return []
 
-    async def _exact(self) -> str:
+    async def _container_mismatches(self) -> str:
         async with Client.local(self._cluster.managers[0].run / "pyswarm.sock", 5.0) as client:
             services, tasks = await client.services(), await client.tasks()
         alive = {id: m.name for m in self._lab.machines for id in containers_of(m)}
         count = sum(len(containers_of(m)) for m in self._lab.machines)
-        wrong = [text for service in services if (text := _wrong_with(service, tasks, self._record))]
+        wrong = [text for service in services if (text := _service_mismatch(service, tasks, self._record))]
         running = {t.id for t in tasks if t.desired_state <= TaskState.RUNNING}
         wrong += [f"container {id} on {alive[id]} is nobody's" for id in sorted(alive.keys() - running)]
         wrong += [f"task {id} has no container" for id in sorted(running - alive.keys())]
@@ -265,7 +271,7 @@ class _Run:
             wrong.append("a task has two containers")
         return "; ".join(wrong)
 
-    async def _nothing_left(self) -> list[str]:
+    async def _check_cleanup(self) -> list[str]:
         """Remove all that was made, then look at what each machine has besides what it had at first."""
         async with Client.local(self._cluster.managers[0].run / "pyswarm.sock") as client:
             for service in await client.services():
@@ -273,27 +279,27 @@ class _Run:
             for config in await client.configs():
                 await client.remove("config", config.id)
         try:
-            await self._until(self._empty, "nothing is left of what ran")
+            await self._wait_until(self._leftovers, "nothing is left of what ran")
         except Violated as error:
             return [str(error)]
         return []
 
-    async def _empty(self) -> str:
+    async def _leftovers(self) -> str:
         async with Client.local(self._cluster.managers[0].run / "pyswarm.sock", 5.0) as client:
             if tasks := await client.tasks():
                 return f"{len(tasks)} tasks are there"
         found: list[str] = []
         for machine in self._lab.machines:
-            more = (await asyncio.to_thread(leavings, machine)) - self._least[machine.name]
+            more = (await asyncio.to_thread(container_resources, machine)) - self._baseline[machine.name]
             found += [f"{machine.name}: {what}" for what in sorted(more)]
         return "; ".join(found)
 
 
-def _wrong_with(service: Service, tasks: Sequence[Task], record: Record) -> str:
+def _service_mismatch(service: Service, tasks: Sequence[Task], record: Record) -> str:
     """ "" if its tasks are as many as were asked for, one for each slot, and run."""
     wanted = [t for t in tasks if t.service_id == service.id and t.desired_state <= TaskState.RUNNING]
     slots = sorted(t.slot for t in wanted)
-    asked = record.replicas[service.spec.labels[VALUE]]
+    asked = record.replicas[service.spec.labels[VALUE_LABEL]]
     if service.spec.mode.replicas != asked:
         return f"{service.spec.name} was written with {asked} replicas and has {service.spec.mode.replicas}"
     if len(set(slots)) != len(slots) or len(slots) != asked:
@@ -306,7 +312,7 @@ def _wrong_with(service: Service, tasks: Sequence[Task], record: Record) -> str:
     return f"{service.spec.name}: {', '.join(idle)}" if idle else ""
 
 
-def leavings(machine: Machine) -> set[str]:
+def container_resources(machine: Machine) -> set[str]:
     """All that containers make on a machine: mounts, links, addresses, namespaces, cgroups, processes, files."""
     mounts = [line.split(" ")[4] for line in _mountinfo() if f"{machine.directory}/" in line]
     # An image stays mounted for up to a minute after its last container.

@@ -13,52 +13,63 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.clients.play import DAYS, Engine, expected, play
+from tests.clients.play import SESSIONS, Engine, expected, play
 from tests.compose.differ import oracle
 from tests.dockerd import dockerd, namespace
 from tests.e2e.cluster import Cluster
 
 PORT = 18080
-PATIENCE = 1200
+SESSION_TIMEOUT = 1200
 """The time limit for one session, in seconds. Ansible's session is long."""
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("days", nargs="*", default=list(DAYS))
+    parser.add_argument("sessions", nargs="*", default=list(SESSIONS))
     parser.add_argument("--record", action="store_true")
-    asked = parser.parse_args()
+    options = parser.parse_args()
     different = 0
     with tempfile.TemporaryDirectory(prefix="clients-") as text:
         directory = Path(text)
-        there = _there(asked.days, directory)
-        here = _here(asked.days, directory)
-    for day in asked.days:
-        if asked.record:
-            expected(day).write_text(there[day])
+        reference = _run_on_dockerd(options.sessions, directory)
+        actual = _run_on_pyswarm(options.sessions, directory)
+    for session in options.sessions:
+        if options.record:
+            expected(session).write_text(reference[session])
         lines = difflib.unified_diff(
-            there[day].splitlines(), here[day].splitlines(), "dockerd", "pyswarm", lineterm="", n=2
+            reference[session].splitlines(),
+            actual[session].splitlines(),
+            "dockerd",
+            "pyswarm",
+            lineterm="",
+            n=2,
         )
         found = "\n".join(lines)
         different += bool(found)
-        print(f"{day}: {'differs' if found else 'the same'}\n{found}")
+        print(f"{session}: {'differs' if found else 'the same'}\n{found}")
     return int(different > 0)
 
 
-def _there(days: list[str], directory: Path) -> dict[str, str]:
+def _run_on_dockerd(sessions: list[str], directory: Path) -> dict[str, str]:
     with namespace("clients-docker") as inside, dockerd(directory / "there", inside) as address:
         init = ("swarm", "init", "--advertise-addr", "127.0.0.1")
         subprocess.run([oracle("docker"), "-H", address, *init], check=True, stdout=subprocess.DEVNULL)
         engine = Engine(address, PORT, inside)
-        return {day: play(day, engine, directory / f"there-{day}", seconds=PATIENCE) for day in days}
+        return {
+            session: play(session, engine, directory / f"there-{session}", seconds=SESSION_TIMEOUT)
+            for session in sessions
+        }
 
 
-def _here(days: list[str], directory: Path) -> dict[str, str]:
+def _run_on_pyswarm(sessions: list[str], directory: Path) -> dict[str, str]:
     cluster = Cluster(directory / "here")
     cluster.init()
     try:
         engine = Engine(f"unix://{cluster.config.docker_socket}", cluster.config.ports.join + 7)
-        return {day: play(day, engine, directory / f"here-{day}", seconds=PATIENCE) for day in days}
+        return {
+            session: play(session, engine, directory / f"here-{session}", seconds=SESSION_TIMEOUT)
+            for session in sessions
+        }
     finally:
         cluster.leave()
 

@@ -17,7 +17,7 @@ from tests.compose.differ import oracle
 from tests.e2e.cluster import busybox_context
 
 HERE = Path(__file__).parent
-DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
+SESSIONS: Mapping[str, tuple[str, Sequence[str]]] = {
     "docker": ("", ("bash", "docker.sh")),
     "swarm": ("", ("bash", "swarm.sh")),
     "compose": ("", ("bash", "compose.sh")),
@@ -62,18 +62,18 @@ class Engine:
     """The command prefix that gives access to published ports (`tests.dockerd.namespace`)."""
 
 
-def expected(day: str) -> Path:
+def expected(session: str) -> Path:
     """Return the output that was recorded from dockerd."""
-    return HERE / "answers" / f"{day}.txt"
+    return HERE / "answers" / f"{session}.txt"
 
 
-def play(day: str, engine: Engine, directory: Path, *, seconds: float = 280) -> str:
+def play(session: str, engine: Engine, directory: Path, *, seconds: float = 280) -> str:
     """Run the session in an empty `directory`, and return its masked output."""
-    wants, command = DAYS[day]
+    wants, command = SESSIONS[session]
     if wants:
         subprocess.run([HERE / "install.sh", wants], check=True)
     directory.mkdir(parents=True)
-    load_images(engine, directory, reapers="testcontainers" in day)
+    load_images(engine, directory, reapers="testcontainers" in session)
     program, *arguments = command
     (directory / "work").mkdir()
     done = subprocess.run(

@@ -58,14 +58,14 @@ def cases(group: str) -> list[Case]:
 
 
 def _case(directory: Path) -> Case:
-    said = json.loads((directory / "case.json").read_text())
+    settings = json.loads((directory / "case.json").read_text())
     return Case(
         directory.name,
-        tuple(directory / name for name in said.get("files", ["compose.yml"])),
-        {**ENVIRONMENT, **said.get("environment", {})},
-        tuple(said.get("profiles", ())),
-        tuple(directory / name for name in said.get("env_files", ())),
-        said.get("project", "p"),
+        tuple(directory / name for name in settings.get("files", ["compose.yml"])),
+        {**ENVIRONMENT, **settings.get("environment", {})},
+        tuple(settings.get("profiles", ())),
+        tuple(directory / name for name in settings.get("env_files", ())),
+        settings.get("project", "p"),
     )
 
 

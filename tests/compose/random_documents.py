@@ -258,7 +258,7 @@ class Documents:
         """Return an override file for the same services, mostly with attributes that they already have."""
         services: Document = {}
         for name, service in project["services"].items():
-            said = [key for key in service if key in POOL and key not in NOT_MERGED]
-            if said:
-                services[name] = self._service(sorted({*said, "tty", "labels"}), len(said))
+            present = [key for key in service if key in POOL and key not in NOT_MERGED]
+            if present:
+                services[name] = self._service(sorted({*present, "tty", "labels"}), len(present))
         return {"services": services}

@@ -36,10 +36,10 @@ def oracle() -> str:
 
 
 def _arguments(case: Case) -> list[str]:
-    said = ["-p", case.project] if case.project else []
-    said += [part for file in case.files for part in ("-f", str(file))]
-    said += [part for profile in case.profiles for part in ("--profile", profile)]
-    return [*said, *(part for file in case.env_files for part in ("--env-file", str(file)))]
+    arguments = ["-p", case.project] if case.project else []
+    arguments += [part for file in case.files for part in ("-f", str(file))]
+    arguments += [part for profile in case.profiles for part in ("--profile", profile)]
+    return [*arguments, *(part for file in case.env_files for part in ("--env-file", str(file)))]
 
 
 def _theirs(oracle: str, case: Case, *flags: str) -> str | None:

@@ -21,7 +21,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import ConsoleMessage, Page, expect, sync_playwright
 
-PATIENCE = 30_000
+TIMEOUT_MS = 30_000
 """How long a test waits for the web UI, in milliseconds."""
 WIDTH, HEIGHT = 1280, 800
 BROWSERS = ("chromium", "google-chrome-stable")
@@ -42,16 +42,16 @@ def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Pag
         with _served(inside, environment) as address, sync_playwright() as playwright:
             chromium = playwright.chromium.launch(executable_path=wrapper, args=["--no-sandbox"])
             context = chromium.new_context(viewport={"width": WIDTH, "height": HEIGHT})
-            context.set_default_timeout(PATIENCE)
-            expect.set_options(timeout=PATIENCE)
+            context.set_default_timeout(TIMEOUT_MS)
+            expect.set_options(timeout=TIMEOUT_MS)
             page = context.new_page()
-            wrong: list[str] = []
-            page.on("pageerror", lambda error: wrong.append(str(error)))
-            page.on("console", lambda said: wrong.append(said.text) if _is_wrong(said) else None)
+            errors: list[str] = []
+            page.on("pageerror", lambda error: errors.append(str(error)))
+            page.on("console", lambda message: errors.append(message.text) if _is_error(message) else None)
             page.goto(address)
             yield page
             chromium.close()
-            assert not wrong, wrong
+            assert not errors, errors
 
 
 def visit(page: Page, path: str) -> None:
@@ -68,9 +68,9 @@ def check(page: Page, name: str) -> None:
         page.screenshot(path=f"{directory}/{name}.png", full_page=True)
 
 
-def _is_wrong(said: ConsoleMessage) -> bool:
+def _is_error(message: ConsoleMessage) -> bool:
     """Return whether a console message is a real error. Browsers also log refused requests as errors."""
-    return said.type == "error" and "the server responded with a status of" not in said.text
+    return message.type == "error" and "the server responded with a status of" not in message.text
 
 
 @contextmanager
@@ -94,9 +94,9 @@ def _served(inside: list[str], environment: Mapping[str, str]) -> Iterator[str]:
         command, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, text=True, env=env
     ) as ui:
         assert ui.stdout is not None
-        said = ui.stdout.readline()
+        line = ui.stdout.readline()
         try:
-            yield re.findall(r"http\S+", said)[0]
+            yield re.findall(r"http\S+", line)[0]
             ui.send_signal(signal.SIGINT)
             assert ui.wait(20) == 0
         finally:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from node_agent.network import namespaces
 
-PATIENCE = 5.0
+TIMEOUT = 5.0
 """Seconds that a client waits for a connection, and for its answer."""
 REQUEST = b"GET / HTTP/1.0\r\n\r\n"
 
@@ -51,7 +51,7 @@ class Caller:
 
     def _run(self) -> None:
         self.kept = [
-            socket.create_connection((self._address(), self._port), PATIENCE) for _ in range(self._held)
+            socket.create_connection((self._address(), self._port), TIMEOUT) for _ in range(self._held)
         ]
         self._ready.set()
         asyncio.run(self._call())
@@ -61,7 +61,7 @@ class Caller:
             return self._host
         name = b"".join(bytes([len(part)]) + part.encode() for part in self._host.split("."))
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as item:
-            item.settimeout(PATIENCE)
+            item.settimeout(TIMEOUT)
             item.connect(("127.0.0.11", 53))
             item.send(b"\x12\x34\x01\x00\x00\x01" + bytes(6) + name + b"\0\0\1\0\1")
             answer = item.recv(4096)
@@ -82,7 +82,7 @@ class Caller:
     async def _once(self) -> None:
         begun = time.monotonic()
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with asyncio.timeout(TIMEOUT):
                 reader, writer = await asyncio.open_connection(self._address(), self._port)
                 try:
                     writer.write(REQUEST)

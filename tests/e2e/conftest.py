@@ -34,7 +34,7 @@ def _show_logs(cluster: Cluster) -> None:
 
 
 @pytest.fixture(scope="session")
-def lasting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def session_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The cluster behind `shared`."""
     cluster = _start(tmp_path_factory.mktemp("shared"))
     yield cluster
@@ -43,13 +43,13 @@ def lasting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 @pytest.fixture(scope="module")
-def shared(lasting: Cluster) -> Iterator[Cluster]:
+def shared(session_cluster: Cluster) -> Iterator[Cluster]:
     """A cluster that tests share. Each test removes the services that it created. A module's images are removed after
     the module, because an image that already exists would not be built again."""
-    before = _images(lasting)
-    yield lasting
-    if made := _images(lasting) - before:
-        lasting.cli("image", "rm", "--force", *sorted(made))
+    before = _images(session_cluster)
+    yield session_cluster
+    if made := _images(session_cluster) - before:
+        session_cluster.cli("image", "rm", "--force", *sorted(made))
 
 
 def _images(cluster: Cluster) -> set[str]:
@@ -70,15 +70,15 @@ Docker = Callable[..., str]
 
 
 @pytest.fixture(scope="session")
-def command(lasting: Cluster) -> Docker:
+def command(session_cluster: Cluster) -> Docker:
     """`docker ARGUMENTS` on the shared cluster: checks that it exits with `code` and returns its standard output.
     `docker compose` works too."""
-    program, plugins = oracle("docker"), lasting.directory / "docker" / "cli-plugins"
+    program, plugins = oracle("docker"), session_cluster.directory / "docker" / "cli-plugins"
     plugins.mkdir(parents=True)
     (plugins / "docker-compose").symlink_to(oracle("docker-compose"))
     environment = {
         **os.environ,
-        "DOCKER_HOST": f"unix://{lasting.config.docker_socket}",
+        "DOCKER_HOST": f"unix://{session_cluster.config.docker_socket}",
         "DOCKER_CONFIG": str(plugins.parent),
     }
 

@@ -13,7 +13,7 @@ import aiohttp
 from tests.e2e.cluster import until
 
 PAUSE = 0.1
-PATIENCE = 60
+REQUEST_TIMEOUT = 60
 """Seconds allowed for a request. The test is about lost requests, not slow ones."""
 
 
@@ -54,7 +54,7 @@ class Traffic:
         await asyncio.gather(*(self._repeat(kind, node) for kind, node in self._clients))
 
     async def _repeat(self, kind: Callable[[aiohttp.ClientSession, str], Awaitable[int]], node: str) -> None:
-        timeout = aiohttp.ClientTimeout(total=PATIENCE)
+        timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT)
         async with aiohttp.ClientSession(timeout=timeout, headers={"Host": self._host}) as session:
             session._retry_connection = False  # it would hide a lost request
             while not self._stopping.is_set():
@@ -82,7 +82,7 @@ class Traffic:
             *("curl", "-sSk", "--noproxy", "*", "--resolve", f"{self._host}:443:{node}", "--rate", "10/s"),
             *(
                 "--max-time",
-                str(PATIENCE),
+                str(REQUEST_TIMEOUT),
                 "-o",
                 "/dev/null",
                 "-w",
@@ -116,4 +116,4 @@ class Traffic:
 
 async def _echo(stream: aiohttp.ClientWebSocketResponse) -> None:
     await stream.send_str("hello")
-    assert await stream.receive_str(timeout=PATIENCE) == "hello"
+    assert await stream.receive_str(timeout=REQUEST_TIMEOUT) == "hello"

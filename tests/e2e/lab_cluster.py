@@ -73,7 +73,7 @@ class LabCluster(Cluster):
 
     def traces(self) -> list[str]:
         """Return the lab's traces on this machine: processes, mounts, links, tables, cgroups, files."""
-        seen = Traces.look(str(self.directory))
+        seen = Traces.snapshot(str(self.directory))
         links = [link for link in seen.links if link.startswith(f"{self.name}-")]
         tables = [table for table in seen.tables if table.startswith(self.name)]
         # Unlike glob, os.walk skips a cgroup that another lab removes meanwhile.

@@ -50,7 +50,7 @@ class Machine:
     cgroups: tuple[str, ...]
 
     @classmethod
-    def look(cls, mark: str) -> Machine:
+    def snapshot(cls, mark: str) -> Machine:
         """Take a snapshot of the machine. `mark` is the directory of the cluster under test. Links, nftables tables and
         cgroups are listed for the whole machine."""
         mounts = [line for line in Path("/proc/self/mounts").read_text().splitlines() if mark in line]

@@ -72,8 +72,8 @@ def postgres_context(directory: Path) -> Path:
 
 def add_libraries(root: Path, program: Path) -> None:
     """Copy the shared libraries that one of this machine's programs needs into an image's root."""
-    told = subprocess.run(["ldd", program], capture_output=True, text=True, check=True).stdout
-    for library in (word for word in told.split() if word.startswith("/")):
+    output = subprocess.run(["ldd", program], capture_output=True, text=True, check=True).stdout
+    for library in (word for word in output.split() if word.startswith("/")):
         target = root / library.lstrip("/")
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, target)
@@ -89,7 +89,7 @@ class Clients:
         self.longest = 0.0
         """The longest time between two acknowledgements, in seconds."""
         self._last = time.monotonic()
-        self._over = threading.Event()
+        self._stop = threading.Event()
 
     def ask(self, query: str) -> str | None:
         """Run a query, and return its result, or None if it failed."""
@@ -98,7 +98,7 @@ class Clients:
 
     def write(self) -> None:
         number = 0
-        while not self._over.is_set():
+        while not self._stop.is_set():
             number += 1
             if (
                 self.ask(f"INSERT INTO t SELECT {number}, repeat('x', 1000) FROM generate_series(1, 20)")
@@ -124,5 +124,5 @@ class Clients:
         try:
             yield
         finally:
-            self._over.set()
+            self._stop.set()
             thread.join()

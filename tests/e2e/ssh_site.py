@@ -161,8 +161,8 @@ class Site:
             process.stdin.close()
             seen = ""
             while step not in seen:
-                seen += (said := process.stderr.readline())
-                assert said, f"it never came to {step!r}:\n{seen}"
+                seen += (output_line := process.stderr.readline())
+                assert output_line, f"it never came to {step!r}:\n{seen}"
             assert self.cut_connections(), "there was no connection to cut"
             return process.stderr.read()
 

@@ -127,13 +127,13 @@ def test_invalid_tokens_are_refused(target: Cluster, tmp_path: Path) -> None:
 
 
 @dataclass
-class Between:
+class ManInTheMiddle:
     """A man in the middle at the manager's address. It terminates TLS with its own certificate, and relays the
     requests."""
 
     port: int
     server: asyncio.Server
-    heard: bytearray
+    intercepted: bytearray
     writers: list[asyncio.StreamWriter]
 
     async def close(self) -> None:
@@ -145,33 +145,33 @@ class Between:
                 await writer.wait_closed()
 
 
-async def between(pair: pki.KeyPair, to: tuple[int, bytes], directory: Path) -> Between:
+async def between(pair: pki.KeyPair, to: tuple[int, bytes], directory: Path) -> ManInTheMiddle:
     (directory / "pair").write_bytes(pair.cert + pair.key)
     facing = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     facing.load_cert_chain(directory / "pair")
     facing.set_alpn_protocols(["h2"])
     onward = ssl.create_default_context(cadata=to[1].decode())
     onward.set_alpn_protocols(["h2"])
-    heard = bytearray()
+    intercepted = bytearray()
     writers: list[asyncio.StreamWriter] = []
 
     async def pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, note: bool) -> None:
         with contextlib.suppress(OSError):
             while data := await reader.read(65536):
                 if note:
-                    heard.extend(data)
+                    intercepted.extend(data)
                 writer.write(data)
                 await writer.drain()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         name = pki.MANAGER_NAME
         writers.append(writer)
-        far = await asyncio.open_connection("127.0.0.1", to[0], ssl=onward, server_hostname=name)
-        writers.append(far[1])
-        await asyncio.gather(pipe(reader, far[1], True), pipe(far[0], writer, False))
+        upstream = await asyncio.open_connection("127.0.0.1", to[0], ssl=onward, server_hostname=name)
+        writers.append(upstream[1])
+        await asyncio.gather(pipe(reader, upstream[1], True), pipe(upstream[0], writer, False))
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0, ssl=facing)
-    return Between(server.sockets[0].getsockname()[1], server, heard, writers)
+    return ManInTheMiddle(server.sockets[0].getsockname()[1], server, intercepted, writers)
 
 
 async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path) -> None:
@@ -189,9 +189,9 @@ async def test_a_man_in_the_middle_gets_no_token(target: Cluster, tmp_path: Path
             )
     finally:
         await middle.close()
-    assert b"pyswarm.v1.CA/GetRootCA" in middle.heard, "the first call did go through the middle"
-    assert token[-25:].encode() not in middle.heard
-    assert b"CERTIFICATE REQUEST" not in middle.heard
+    assert b"pyswarm.v1.CA/GetRootCA" in middle.intercepted, "the first call did go through the middle"
+    assert token[-25:].encode() not in middle.intercepted
+    assert b"CERTIFICATE REQUEST" not in middle.intercepted
 
 
 # -------------------------------------------------------------------------------- the cluster's own nodes
@@ -223,12 +223,12 @@ class Insider:
         return Stub(channel(f"ipv4:127.0.0.1:{self.target.config.ports.api}", tls=self.tls), 10.0)
 
     def registration(self) -> SessionRequest:
-        said = NodeDescription(
+        description = NodeDescription(
             hostname=self.name,
             platform=Platform(architecture="x86_64", os="linux"),
             resources=Resources(nano_cpus=10**9, memory=2**30),
         )
-        return SessionRequest(description=said, addr="127.0.0.1", data_path_addr="127.0.0.1")
+        return SessionRequest(description=description, addr="127.0.0.1", data_path_addr="127.0.0.1")
 
     async def register(self, stub: Stub) -> tuple[AsyncIterator[SessionMessage], str]:
         stream: AsyncIterator[SessionMessage] = stub.stream("Dispatcher.Session", self.registration())
@@ -262,10 +262,10 @@ async def test_another_nodes_secrets_and_sessions(target: Cluster) -> None:
                 "Dispatcher.WatchAssignments", AssignmentsRequest(session_id=other)
             )
             async with asyncio.timeout(20):
-                while not (told := await anext(assigned)).secrets:
+                while not (assignments := await anext(assigned)).secrets:
                     pass
-            assert told.secrets[0].spec.data == SECRET.encode(), "the node that may have it has it"
-            task = told.tasks[0]
+            assert assignments.secrets[0].spec.data == SECRET.encode(), "the node that may have it has it"
+            task = assignments.tasks[0]
 
             with pytest.raises(NotFound, match="session has ended"):
                 await anext(ours.stream("Dispatcher.WatchAssignments", AssignmentsRequest(session_id=other)))
@@ -443,12 +443,15 @@ def _worker(target: Cluster) -> ssl.SSLContext:
     return _contexts[target.name]
 
 
-ORDERS = ("RotateCA", "Leave")
+DISRUPTIVE_METHODS = ("RotateCA", "Leave")
 """Methods for which an empty message is a valid request, with effects that would disturb the other tests."""
 
 
 @FUZZ
-@given(data=st.binary(max_size=3000), method=st.sampled_from([m for m in METHODS if m.name not in ORDERS]))
+@given(
+    data=st.binary(max_size=3000),
+    method=st.sampled_from([m for m in METHODS if m.name not in DISRUPTIVE_METHODS]),
+)
 def test_malformed_messages_to_every_method(target: Cluster, data: bytes, method: Method) -> None:
     """The calls use the roles with the most access: the manager itself, and root on its machine."""
     config, path = target.config, method.path

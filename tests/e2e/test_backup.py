@@ -73,9 +73,9 @@ def test_a_backup_is_restored_on_another_machine(swarm: LabCluster, tmp_path: Pa
         assert (refused.returncode, refused.stdout) == (1, "")
         assert reason in refused.stderr
         assert not other.state.exists()
-    told = other.pyswarm("restore", str(file), *flags, "--passphrase-file", str(passphrase))
-    assert "Loaded images: busybox:latest" in told
-    assert "Loaded volumes: shop_data, shop_more" in told
+    output = other.pyswarm("restore", str(file), *flags, "--passphrase-file", str(passphrase))
+    assert "Loaded images: busybox:latest" in output
+    assert "Loaded volumes: shop_data, shop_more" in output
     swarm.first, swarm.state, swarm.run = other, other.state, other.run
     assert swarm.cli("secret", "ls", "--format", "{{.Name}}").split() == ["password", "restic"]
     assert swarm.cli("service", "ls", "--format", "{{.Name}}").split() == ["shop_db", "web"]

@@ -26,16 +26,16 @@ volumes:
 
 def test_backups_at_an_sftp_server(shared: Cluster, tmp_path: Path) -> None:
     with backup_servers.sftp(tmp_path / "server") as to:
-        there_and_back(shared, tmp_path, "sftp", to, "")
+        back_up_and_restore(shared, tmp_path, "sftp", to, "")
 
 
 @pytest.mark.skipif("PYSWARM_S3" not in os.environ, reason="make test-s3")
 def test_backups_at_an_s3_server(shared: Cluster, tmp_path: Path) -> None:
     with backup_servers.s3(tmp_path / "server") as (to, secret):
-        there_and_back(shared, tmp_path, "s3", to, secret)
+        back_up_and_restore(shared, tmp_path, "s3", to, secret)
 
 
-def there_and_back(shared: Cluster, directory: Path, name: str, to: str, secret: str) -> None:
+def back_up_and_restore(shared: Cluster, directory: Path, name: str, to: str, secret: str) -> None:
     shared.build("busybox", busybox_context(directory))
     shared.cli("secret", "create", name, "-", input=f"RESTIC_PASSWORD=12345\n{secret}")
     (directory / "compose.yml").write_text(STACK.format(to=to, name=name))

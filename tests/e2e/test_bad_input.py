@@ -104,10 +104,10 @@ WRONG_FILES = {
 
 @pytest.mark.parametrize("name", sorted(WRONG_FILES))
 def test_a_wrong_file_changes_nothing(shared: Cluster, tmp_path: Path, name: str) -> None:
-    text, says = WRONG_FILES[name]
+    text, expected = WRONG_FILES[name]
     error = refuse(shared, "stack", "deploy", "-c", stack(tmp_path, text), "bad")
     assert error.splitlines()[-1] or error
-    for words in says:
+    for words in expected:
         assert words in error
 
 
@@ -118,7 +118,7 @@ def test_a_file_that_is_not_there(shared: Cluster, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "expected"),
     [
         (("service", "create"), "Missing argument 'IMAGE'"),
         (("service", "ls", "--nonsense"), "No such option '--nonsense'"),
@@ -126,12 +126,12 @@ def test_a_file_that_is_not_there(shared: Cluster, tmp_path: Path) -> None:
         (("service", "scale"), "Missing argument"),
     ],
 )
-def test_usage(shared: Cluster, arguments: tuple[str, ...], says: str) -> None:
-    assert says in refuse(shared, *arguments, code=2)
+def test_usage(shared: Cluster, arguments: tuple[str, ...], expected: str) -> None:
+    assert expected in refuse(shared, *arguments, code=2)
 
 
 @pytest.mark.parametrize(
-    ("arguments", "says"),
+    ("arguments", "expected"),
     [
         (("service", "scale", "nobody=3"), "nobody"),
         (("service", "rm", "nobody"), "nobody"),
@@ -145,9 +145,9 @@ def test_usage(shared: Cluster, arguments: tuple[str, ...], says: str) -> None:
         (("init",), "this node is already part of a swarm"),
     ],
 )
-def test_a_wrong_request_changes_nothing(shared: Cluster, arguments: tuple[str, ...], says: str) -> None:
+def test_a_wrong_request_changes_nothing(shared: Cluster, arguments: tuple[str, ...], expected: str) -> None:
     error = refuse(shared, *arguments)
-    assert says in error
+    assert expected in error
     assert len(error.strip().splitlines()) == 1, error
 
 
@@ -267,7 +267,7 @@ def test_a_missing_program(shared: Cluster, tmp_path: Path, program: str, packag
 
 
 @pytest.mark.parametrize(
-    ("flags", "says"),
+    ("flags", "expected"),
     [
         (("--default-addr-pool", "10.0.0.0/33"), "10.0.0.0/33"),
         (
@@ -280,11 +280,13 @@ def test_a_missing_program(shared: Cluster, tmp_path: Path, program: str, packag
         (("--advertise-addr", "127.0.0.1:99999"), "from 1 to 65535"),
     ],
 )
-def test_init_with_wrong_flags(shared: Cluster, tmp_path: Path, flags: tuple[str, ...], says: str) -> None:
+def test_init_with_wrong_flags(
+    shared: Cluster, tmp_path: Path, flags: tuple[str, ...], expected: str
+) -> None:
     given = ("--advertise-addr", "127.0.0.1") if "--advertise-addr" not in flags else ()
     code, error = run(non_node_environment(shared, tmp_path), "init", *given, *flags)
     assert code == 1, error
-    assert says in error
+    assert expected in error
     assert list(tmp_path.iterdir()) == []
 
 

@@ -18,7 +18,7 @@ another is lost permanently."""
 @pytest.mark.timeout(600)
 def test_nothing_is_lost_or_left_behind_under_random_faults(tmp_path: Path) -> None:
     outcome = run(seed=SEED, duration=40.0, logs=tmp_path)
-    print(outcome.story())
+    print(outcome.report())
     if outcome.error is not None:
         raise outcome.error
     assert outcome.record.acknowledged > 50, "the clients wrote next to nothing: this shows little"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.play import DAYS, LONG, Engine, expected, play
+from tests.clients.play import LONG, SESSIONS, Engine, expected, play
 from tests.e2e.cluster import Cluster
 
 pytestmark = pytest.mark.e2e
@@ -23,9 +23,9 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     cluster.leave()
 
 
-@pytest.mark.parametrize("day", [day for day in DAYS if day not in LONG])
-def test_session(day: str, engine: Engine, tmp_path: Path) -> None:
-    found, wanted = play(day, engine, tmp_path / "day"), expected(day).read_text()
+@pytest.mark.parametrize("session", [session for session in SESSIONS if session not in LONG])
+def test_session(session: str, engine: Engine, tmp_path: Path) -> None:
+    found, wanted = play(session, engine, tmp_path / "day"), expected(session).read_text()
     assert found == wanted, "\n".join(
         difflib.unified_diff(wanted.splitlines(), found.splitlines(), "dockerd", "pyswarm", lineterm="")
     )

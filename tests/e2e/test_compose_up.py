@@ -62,7 +62,7 @@ def project(shared: Cluster, tmp_path: Path) -> Iterator[Path]:
     shared.run_cli("compose", "-p", "shop", "down", "-v", "-t", "1", "--rmi", "local", cwd=place)
 
 
-class Typist:
+class TerminalProcess:
     """A program that runs on its own pseudo-terminal."""
 
     def __init__(self, cluster: Cluster, place: Path, *arguments: str) -> None:
@@ -229,7 +229,7 @@ services:
 
 
 def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
-    typist = Typist(shared, project, "compose", "run", "--rm", "--no-deps", "--build", "web", "sh")
+    typist = TerminalProcess(shared, project, "compose", "run", "--rm", "--no-deps", "--build", "web", "sh")
     try:
         typist.expect("# ")
         typist.type("echo $((6*7))$COLOUR; test -t 0 && echo is a terminal; cat /proc/1/cmdline; exit 6\n")
@@ -240,7 +240,9 @@ def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
         typist.close()
 
     script = "trap 'echo got it; exit 9' INT; echo ready; while :; do sleep 0.1; done"
-    typist = Typist(shared, project, "compose", "run", "--rm", "--no-deps", "-T", "web", "sh", "-c", script)
+    typist = TerminalProcess(
+        shared, project, "compose", "run", "--rm", "--no-deps", "-T", "web", "sh", "-c", script
+    )
     try:
         typist.expect("ready")
         typist.type("\x03")
@@ -254,7 +256,7 @@ def test_a_one_off_has_the_terminal(shared: Cluster, project: Path) -> None:
 
 
 def test_the_foreground_ends_with_ctrl_c(shared: Cluster, project: Path) -> None:
-    typist = Typist(shared, project, "compose", "up", "-t", "3")
+    typist = TerminalProcess(shared, project, "compose", "up", "-t", "3")
     try:
         typist.expect("serving")
         assert "\x1b[36mdb-1   | \x1b[0mdb is up" in typist.text
@@ -277,7 +279,7 @@ services:
     command: [sh, -c, "trap '' TERM; echo here; while :; do sleep 0.1; done"]
     stop_grace_period: 90s
 """)
-    typist = Typist(shared, project, "compose", "up")
+    typist = TerminalProcess(shared, project, "compose", "up")
     try:
         typist.expect("here")
         typist.type("\x03")
@@ -314,7 +316,7 @@ services:
 def test_watch_syncs_and_rebuilds(shared: Cluster, project: Path) -> None:
     shared.cli("compose", "up", "-d", cwd=project)
     (project / "conf" / "first").write_text("from the start\n")
-    typist = Typist(shared, project, "compose", "watch", "--no-up")
+    typist = TerminalProcess(shared, project, "compose", "watch", "--no-up")
 
     def inside(path: str) -> str:
         return shared.run_cli("compose", "exec", "-T", "web", "cat", path, cwd=project).stdout

@@ -109,7 +109,7 @@ volumes: {v: {}}
 configs: {c: {content: open}}
 secrets: {s: {content: hidden}}
 """
-ELSEWHERE = {
+TESTED_ELSEWHERE = {
     "tests/integration/test_runtime_spec.py": "blkio_config cgroup cgroup_parent runtime",
     "tests/unit/test_oci_spec.py": "cpu_rt_period cpu_rt_runtime cpus oom_kill_disable userns_mode",
     "tests/unit/test_cdi.py": "gpus",
@@ -155,7 +155,7 @@ def inside(cluster: Cluster, service: str, script: str) -> str:
     return cluster.cli("exec", f"f_{service}", "sh", "-c", script).strip()
 
 
-SEEN = {
+EXPECTED = {
     "id": "uid=12 gid=34 groups=29,34,99",
     "pwd": "/new/dir",
     "hostname -f": "myhost.example.test",
@@ -175,7 +175,7 @@ SEEN = {
 }
 
 
-SEEN_BY_MORE = {
+EXPECTED_IN_MORE = {
     "echo $FROM_FILE": "yes",
     "tr '\\0' ' ' </proc/1/cmdline": "sleep 1000",
     "readlink /proc/1/fd/0 | cut -d: -f1": "pipe",
@@ -193,13 +193,13 @@ SEEN_BY_MORE = {
 }
 
 
-@pytest.mark.parametrize(("service", "seen"), [("all", SEEN), ("more", SEEN_BY_MORE)])
+@pytest.mark.parametrize(("service", "seen"), [("all", EXPECTED), ("more", EXPECTED_IN_MORE)])
 def test_what_the_container_sees(stack: Cluster, service: str, seen: dict[str, str]) -> None:
     parts = inside(stack, service, "; echo @@; ".join(seen)).split("@@")
     assert dict(zip(seen, map(str.strip, parts), strict=True)) == seen
 
 
-MODERN = {
+CGROUP_V2_FILES = {
     "pids.max": "pids.max",
     "memory.limit_in_bytes": "memory.max",
     "memory.soft_limit_in_bytes": "memory.low",
@@ -220,9 +220,9 @@ def limits(stack: Cluster, service: str, wanted: dict[str, int]) -> dict[str, in
             _, names, path = line.split(":", 2)
             if controller in names.split(","):
                 found[file] = int(Path(f"/sys/fs/cgroup/{controller}{path}/{file}").read_text())
-        if file not in found and file in MODERN:
+        if file not in found and file in CGROUP_V2_FILES:
             path = next(line.split("::", 1)[1] for line in groups if line.startswith("0::"))
-            found[file] = int(Path(f"/sys/fs/cgroup{path}/{MODERN[file]}").read_text().split()[0])
+            found[file] = int(Path(f"/sys/fs/cgroup{path}/{CGROUP_V2_FILES[file]}").read_text().split()[0])
     return found
 
 

@@ -135,5 +135,5 @@ def test_a_users_context_and_session_are_limited_by_their_role(shared: Cluster, 
     until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended", 15)
     shared.cli("swarm", "update", "--ui-addr", "")
     until(lambda: not page(), "nobody serves the page any more")
-    told = shared.cli("events", "--since", "10m", "--until", "0s", "--filter", "type=user")
-    assert "user remove" in told and "by=root" in told, told
+    output = shared.cli("events", "--since", "10m", "--until", "0s", "--filter", "type=user")
+    assert "user remove" in output and "by=root" in output, output

@@ -22,7 +22,9 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabCluster]:
     cluster = LabCluster("d", 1, 2)
     try:
-        versions.install([cluster.lab.machine("w2")], versions.former_wheel(tmp_path_factory.mktemp("wheel")))
+        versions.install(
+            [cluster.lab.machine("w2")], versions.previous_wheel(tmp_path_factory.mktemp("wheel"))
+        )
         cluster.init()
         cluster.lab.join_all()
         yield cluster

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 DISK = 256
 """The disk's size in MiB. etcd reserves 64 MiB for each of its log files."""
-OFF = {"w1": 120, "w2": -120}
+CLOCK_OFFSETS = {"w1": 120, "w2": -120}
 """The error of each worker's clock, in seconds."""
 
 
@@ -33,9 +33,9 @@ def swarm() -> Iterator[LabCluster]:
     assert os.geteuid() == 0, "the end-to-end tests need root"
     cluster = LabCluster("d", 1, 2)
     try:
-        for name, seconds in OFF.items():
-            clocks.give(cluster.lab.machine(name), seconds)
-        disks.give(cluster.first, DISK)
+        for name, seconds in CLOCK_OFFSETS.items():
+            clocks.attach(cluster.lab.machine(name), seconds)
+        disks.attach(cluster.first, DISK)
         cluster.init()
         cluster.build("busybox", busybox_context(cluster.directory))
         cluster.cli("service", "create", "-d", "--name", "work", "busybox", *SLEEPER)
@@ -99,7 +99,7 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     assert write(swarm, "before-error") == ""
     before = containers_of(swarm.first)
     os.sync()  # images are not synced when they are built, because a lost image can be built again
-    disks.break_down(swarm.first)
+    disks.inject_error(swarm.first)
     written = write_until_refused(swarm, "error")
     advice = "check the kernel log (`dmesg`), repair the disk"
     until(lambda: advice in write(swarm, "refused"), "the command line says what is the matter")
@@ -112,11 +112,11 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     swarm.wait_running("work", 1)
 
 
-@pytest.mark.parametrize("name", sorted(OFF))
+@pytest.mark.parametrize("name", sorted(CLOCK_OFFSETS))
 def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCluster, name: str) -> None:
     machine = swarm.lab.machine(name)
     shown = int(machine.exec("date", "+%s").stdout)
-    assert abs(shown - time.time() - OFF[name]) < 10, "the clock was not wrong: this shows nothing"
+    assert abs(shown - time.time() - CLOCK_OFFSETS[name]) < 10, "the clock was not wrong: this shows nothing"
     swarm.lab.join(machine)
     swarm.wait_node(name, NodeState.READY)
     certificate = pki.load_certificates(nodeconfig.load(machine.state).cert("node.pem"))[0]

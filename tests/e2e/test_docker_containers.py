@@ -103,8 +103,8 @@ def test_docker_compose(shared: Cluster, command: Docker, tmp_path: Path) -> Non
     command(*compose, "up", "--detach", "web")
     assert until(lambda: _page(port), "the project answers") == "version 1"
     file.write_text(PROJECT.format(port=port, version=2))
-    said = command(*compose, "up", "--abort-on-container-exit", "--no-color")
-    assert "version 2" in said
+    output = command(*compose, "up", "--abort-on-container-exit", "--no-color")
+    assert "version 2" in output
     command(*compose, "down", "--volumes")
     assert command("ps", "-aq", "--filter", "label=com.docker.compose.project=plug") == ""
     assert command("network", "ls", "-q", "--filter", "name=plug") == ""
@@ -174,8 +174,8 @@ def test_an_image_of_a_container(shared: Cluster, command: Docker) -> None:
     )
     assert made == command("image", "inspect", "--format", "{{.Id}}", "ofmade:1")
     assert command("ps", "--filter", "name=made", "--format", "{{.State}}") == "running", "it goes on"
-    look = 'cat /new; ls /www; test -e /bin/wc || echo gone; pwd; echo "$PRICE" $MORE'
-    shown = command("run", "--rm", "ofmade:1", "sh", "-c", look)
+    inspect_script = 'cat /new; ls /www; test -e /bin/wc || echo gone; pwd; echo "$PRICE" $MORE'
+    shown = command("run", "--rm", "ofmade:1", "sh", "-c", inspect_script)
     assert shown.splitlines() == ["new", "in", "gone", "/tmp", '5$ "net" 1']
     assert command("image", "inspect", "--format", "{{.Author}} {{.Config.Labels.a}}", "ofmade:1") == "me b"
     assert script in command("image", "inspect", "--format", '{{join .Config.Cmd " "}}', "ofmade:1")
@@ -299,16 +299,16 @@ def test_networks_and_limits_change_while_a_container_runs(shared: Cluster, comm
 
 def test_container_actions_produce_events(shared: Cluster, command: Docker) -> None:
     engine = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}")
-    told = engine.events(decode=True, filters={"type": ["container", "volume"]})
+    stream = engine.events(decode=True, filters={"type": ["container", "volume"]})
     command("volume", "create", "told")
     command("run", "--name", "told1", "busybox", "true")
     command("rename", "told1", "told2")
     command("rm", "told2")
     actions = []
     while "destroy" not in actions:
-        actions.append(next(told)["Action"])
+        actions.append(next(stream)["Action"])
     assert actions == ["create", "create", "attach", "start", "die", "rename", "destroy"]
-    told.close()
+    stream.close()
     engine.close()
     command("volume", "rm", "told")
 

@@ -83,16 +83,20 @@ def test_a_registry_that_requires_a_login(
 def test_progress_for_a_library(library: Any, registry: LocalRegistry) -> None:
     name = f"{registry.address}/py"
     library.images.get("busybox").tag(name, "1")
-    told = list(library.images.push(name, tag="1", stream=True, decode=True))
-    layers = {line["id"] for line in told if line.get("status") == "Pushed"}
-    assert told[0]["status"] == f"The push refers to repository [{name}]"
-    assert told[-1]["aux"] == {"Tag": "1", "Digest": _published(f"{name}:1"), "Size": told[-1]["aux"]["Size"]}
+    progress = list(library.images.push(name, tag="1", stream=True, decode=True))
+    layers = {line["id"] for line in progress if line.get("status") == "Pushed"}
+    assert progress[0]["status"] == f"The push refers to repository [{name}]"
+    assert progress[-1]["aux"] == {
+        "Tag": "1",
+        "Digest": _published(f"{name}:1"),
+        "Size": progress[-1]["aux"]["Size"],
+    }
     assert layers
-    assert told[-1]["aux"]["Size"] > 0
+    assert progress[-1]["aux"]["Size"] > 0
     library.images.remove(f"{name}:1")
-    told = list(library.api.pull(name, tag="1", stream=True, decode=True))
-    assert told[0] == {"status": "Pulling from py", "id": "1"}
-    assert len({line["id"] for line in told if line.get("status") == "Already exists"}) == len(layers)
+    progress = list(library.api.pull(name, tag="1", stream=True, decode=True))
+    assert progress[0] == {"status": "Pulling from py", "id": "1"}
+    assert len({line["id"] for line in progress if line.get("status") == "Already exists"}) == len(layers)
     library.images.remove(f"{name}:1")
     with pytest.raises(NotFound, match="manifest unknown"):
         library.images.pull(name, tag="2")

@@ -65,7 +65,7 @@ def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> 
     assert ports, "an example publishes a port, ${NAME_PORT:-default}"
     for variable in ports:
         monkeypatch.setenv(variable, str(free_port()))
-    before, machine = names(stage), Machine.look(str(stage.directory))
+    before, machine = names(stage), Machine.snapshot(str(stage.directory))
     volumes = set(stage.cli("volume", "ls", "-q").split())
     try:
         deploy = ("stack", "deploy", "--timeout", "200s", "-c", str(compose), name)
@@ -105,7 +105,7 @@ def check(cluster: Cluster, name: str) -> str:
 def left(cluster: Cluster, before: Machine) -> dict[str, list[str]]:
     """Return this cluster's processes and links that did not exist before. Image mounts are ignored because they stay
     with the image, and so are other clusters' links."""
-    found = Machine.look(str(cluster.directory)).difference(before)
+    found = Machine.snapshot(str(cluster.directory)).difference(before)
     mine = {
         "processes": [p for p in found.get("processes", ([], []))[0] if "conmon" in p or "runc" in p],
         "mounts": [m for m in found.get("mounts", ([], []))[0] if "/images/" not in m],

@@ -20,7 +20,7 @@ pytestmark = [
     pytest.mark.skipif(not os.environ.get("PYSWARM_FULL"), reason="run by `make test-gitops`"),
 ]
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 
 
 def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) -> None:  # noqa: F811
@@ -35,7 +35,7 @@ def test_a_tag_in_a_registry_is_followed(shared: Cluster, registry, tmp_path) ->
 
     def history(*states: str) -> None:
         command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")
-        until(lambda: shared.cli(*command).split()[::-1] == [*states], f"the history is {states}", PATIENCE)
+        until(lambda: shared.cli(*command).split()[::-1] == [*states], f"the history is {states}", TIMEOUT)
 
     web = {"image": tag, "init": True, "deploy": {"update_config": {"monitor": "2s"}}}
     (tmp_path / "compose.yml").write_text(

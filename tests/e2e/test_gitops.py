@@ -31,7 +31,7 @@ from tests.e2e.lab_cluster import LabCluster, fetch
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 FULL = bool(os.environ.get("PYSWARM_FULL"))
-PATIENCE = 240.0
+TIMEOUT = 240.0
 SERVE = "cat /version /run/secrets/key /motd | xargs > /www/index.html; exec httpd -f -h /www"
 
 
@@ -88,7 +88,7 @@ def steady_requests(address: str) -> Iterator[Counter[str]]:
         thread.join()
 
 
-def asked(machine: Machine, *arguments: str) -> str | None:
+def try_cli(machine: Machine, *arguments: str) -> str | None:
     """Return a command's output, or None while the managers have no leader."""
     with suppress(PyswarmError):
         return machine.pyswarm(*arguments)
@@ -128,7 +128,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
     ):
 
         def reported(count: int) -> None:
-            until(lambda: len(deploys.messages) >= count, f"message {count} arrives", PATIENCE)
+            until(lambda: len(deploys.messages) >= count, f"message {count} arrives", TIMEOUT)
 
         (image / "busybox").rename(repository.directory / "busybox")
         good = {"Dockerfile": dockerfile, "compose.yml": compose(SERVE, first)}
@@ -150,7 +150,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
                 visit(page, "/stacks/shop")
                 gitops_web_ui.see_broken_commit(page, typo, "compose.yml:2")
             waiting = ("notification", "ls", "--format", "{{.Waiting}}")
-            until(lambda: asked(second, *waiting) == "0\n0\n", "the deliveries are recorded")
+            until(lambda: try_cli(second, *waiting) == "0\n0\n", "the deliveries are recorded")
 
             deploys.status = 503  # a message that is accepted just as its leader dies is sent again
             unbuildable = repository.push(
@@ -216,7 +216,7 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             return
 
         down = f"Node {first.name} is down"
-        until(lambda: incidents.titles, "the lost node is reported", PATIENCE)
+        until(lambda: incidents.titles, "the lost node is reported", TIMEOUT)
         first.start()
         second.pyswarm(
             "service",
@@ -236,9 +236,9 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         secret = second.pyswarm("stack", "git", "webhook", "shop").split()[-1]
         repository.push("Announced", {**good, "version": "v6\n"})
         until(lambda: call_webhook(second, secret), "the webhook is accepted")
-        until(lambda: fetch(address, path="/") == "v6 key5 motd5", "the announced commit is served", PATIENCE)
+        until(lambda: fetch(address, path="/") == "v6 key5 motd5", "the announced commit is served", TIMEOUT)
         until(
-            lambda: len(incidents.titles) >= 3, "the node's return and the crash loop are reported", PATIENCE
+            lambda: len(incidents.titles) >= 3, "the node's return and the crash loop are reported", TIMEOUT
         )
         print(*(f"{each['title']}\n{each['message']}" for each in incidents.messages), sep="\n\n")
         assert sorted(incidents.titles) == [down, f"Resolved: {down}", "Service api keeps crashing"]

@@ -38,17 +38,17 @@ def test_a_debian_package_installs_runs_and_uninstalls(tmp_path: Path) -> None:
         busybox_context(tmp_path).rename(disk / "image")
         machine.run("dpkg", "--force-unsafe-io", "-i", "/var/lib/pyswarm/p.deb")
         assert machine.run("getent", "group", "pyswarm")
-        told = machine.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
-        assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in told, "how the next machine gets it"
+        output = machine.run("pyswarm", "init", "--advertise-addr", "127.0.0.1")
+        assert f"apt install ./pyswarm_{version('pyswarm')}*.deb" in output, "how the next machine gets it"
         assert f"{PACKAGED}/bin/python" in machine.unit("pyswarm-manager.service", "ExecStart")
         machine.run("pyswarm", "image", "build", "-t", "bb", "/var/lib/pyswarm/image")
         machine.run("pyswarm", "service", "create", "--name", "s", "bb", *SLEEPER)
 
         container = machine.run("pyswarm", "ps", "-q", "--no-trunc")
-        told = machine.run(
+        output = machine.run(
             "pyswarm", "upgrade", "--force"
         )  # an upgrade to the installed version, repacked from dpkg's file lists
-        assert f"upgraded to {version('pyswarm')} in" in told
+        assert f"upgraded to {version('pyswarm')} in" in output
         assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "it runs on"
 
         machine.run("dpkg", "-r", "pyswarm")

@@ -16,7 +16,7 @@ from pyswarm.objects import NodeState, TaskState
 from tests.e2e.cluster import SLEEPER, Cluster, until
 
 pytestmark = pytest.mark.e2e
-LACK = 4.0
+SHORTAGE_SECONDS = 4.0
 """The duration of the shortage in seconds, during which eight health checks are due."""
 
 
@@ -24,11 +24,11 @@ LACK = 4.0
 def no_descriptors(cluster: Cluster) -> Iterator[None]:
     """Prevent the agent from opening more files."""
     agent = cluster.pid("agent")
-    former = resource.prlimit(agent, resource.RLIMIT_NOFILE)
+    previous = resource.prlimit(agent, resource.RLIMIT_NOFILE)
     used = max(int(each.name) for each in Path(f"/proc/{agent}/fd").iterdir())
-    resource.prlimit(agent, resource.RLIMIT_NOFILE, (used, former[1]))
+    resource.prlimit(agent, resource.RLIMIT_NOFILE, (used, previous[1]))
     yield
-    resource.prlimit(agent, resource.RLIMIT_NOFILE, former)
+    resource.prlimit(agent, resource.RLIMIT_NOFILE, previous)
 
 
 @contextmanager
@@ -91,7 +91,7 @@ def test_containers_keep_running(shared: Cluster, lack: Callable[[Cluster], Iter
     process = shared.containers()[task.id]
     with lack(shared):  # type: ignore[attr-defined]
         shared.cli("service", "scale", "-d", "starved=2")
-        end = time.monotonic() + LACK
+        end = time.monotonic() + SHORTAGE_SECONDS
         until(lambda: time.monotonic() > end, "the lack is felt")
         assert TaskState.RUNNING in [t.status.state for t in shared.tasks("starved") if t.id == task.id]
     assert task.id in [t.id for t in shared.wait_running("starved", 2)]

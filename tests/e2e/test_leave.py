@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone]
 def test_nothing_is_left(tmp_path: Path) -> None:
     directory = tmp_path / "cluster"
     directory.mkdir()
-    before = Machine.look(str(directory))
+    before = Machine.snapshot(str(directory))
     cluster = Cluster(directory)
     cluster.init()
     try:
@@ -32,10 +32,10 @@ def test_nothing_is_left(tmp_path: Path) -> None:
         )
         cluster.ask(lambda client: client.create(spec))
         cluster.wait_running("web", 1)
-        during = Machine.look(str(directory))
+        during = Machine.snapshot(str(directory))
         shown = during.difference(before)
         assert {"processes", "mounts", "links", "tables"} <= set(shown), "the comparison is blind"
     finally:
         cluster.leave()
-    assert Machine.look(str(directory)).difference(before) == {}
+    assert Machine.snapshot(str(directory)).difference(before) == {}
     assert not directory.exists()

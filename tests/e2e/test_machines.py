@@ -21,7 +21,7 @@ from tests.e2e.callers import Caller
 from tests.e2e.cluster import SLEEPER, until
 from tests.e2e.lab_cluster import SERVE, WEB, LabCluster, containers_of, fetch, web_context
 
-HEARD_WITHIN = 5.0
+DETECTION_SECONDS = 5.0
 """The seconds after a node's death within which clients must stop being routed to it."""
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
@@ -261,14 +261,14 @@ def _callers(swarm: LabCluster) -> dict[str, Caller]:
     return {way: Caller(*place, rate=40, kept=6) for way, place in ways.items()}
 
 
-def _heard_in_time(callers: Mapping[str, Caller], since: float) -> None:
+def _check_detection_time(callers: Mapping[str, Caller], since: float) -> None:
     """Check that no client was routed to a dead machine after the detection time, and that none is still waiting for
     it."""
     assert {way: caller.silent() for way, caller in callers.items()} == dict.fromkeys(callers, 0)
     for way, caller in callers.items():
         calls = caller.stop()
         assert calls.good > 100, way
-        assert [failure for failure in calls.failures if failure.begun > since + HEARD_WITHIN] == [], way
+        assert [failure for failure in calls.failures if failure.begun > since + DETECTION_SECONDS] == [], way
 
 
 def test_a_dead_machines_tasks_run_elsewhere_and_its_clients_are_reset(swarm: LabCluster) -> None:
@@ -284,8 +284,8 @@ def test_a_dead_machines_tasks_run_elsewhere_and_its_clients_are_reset(swarm: La
         "all six run elsewhere",
     )
     assert swarm.nodes()["w1"].status.state == NodeState.DOWN
-    until(lambda: time.monotonic() > died + HEARD_WITHIN + 2, "clients go on for a while")
-    _heard_in_time(callers, died)
+    until(lambda: time.monotonic() > died + DETECTION_SECONDS + 2, "clients go on for a while")
+    _check_detection_time(callers, died)
     worker.start()
     swarm.wait_node("w1", NodeState.READY)
     until(
@@ -314,7 +314,7 @@ def test_a_machine_that_was_partitioned_stops_the_tasks_that_moved(swarm: LabClu
     assert len(swarm.wait_running("web", 6)) == 6
     alive = [id for machine in swarm.lab.machines[:3] for id in containers_of(machine)]
     assert sorted(alive) == sorted(t.id for t in swarm.running("web")), "one container for each slot"
-    _heard_in_time(callers, cut)
+    _check_detection_time(callers, cut)
 
 
 def test_a_machine_that_was_paused_stops_the_tasks_that_moved(swarm: LabCluster) -> None:
@@ -348,15 +348,15 @@ def test_a_workers_address_may_change(swarm: LabCluster) -> None:
     worker = swarm.lab.machine("w1")
     other = worker.address.rpartition(".")[0] + ".77"
     for old, new in ((worker.address, other), (other, worker.address)):
-        _call_there(worker, "ip", "addr", "del", f"{old}/24", "dev", "eth0")
-        _call_there(worker, "ip", "addr", "add", f"{new}/24", "dev", "eth0")
+        _run_on(worker, "ip", "addr", "del", f"{old}/24", "dev", "eth0")
+        _run_on(worker, "ip", "addr", "add", f"{new}/24", "dev", "eth0")
         until(lambda new=new: swarm.nodes()["w1"].status.addr == new, "the managers know the address")
         until(lambda: fetch(f"{swarm.first.address}:18095").startswith("w1 "), "w1 is reached through m1")
         until(lambda new=new: fetch(f"{new}:18095").startswith("w1 "), "w1 is reached")
     until(lambda: len(containers_of(worker)) == 1, "one container is left")
 
 
-def _call_there(machine: Machine, *command: str) -> None:
+def _run_on(machine: Machine, *command: str) -> None:
     result = machine.exec(*command)
     assert result.returncode == 0, result.stderr
 
@@ -413,8 +413,8 @@ def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm:
         lambda: next(t.status.state for t in swarm.tasks("web") if t.id == victim) == TaskState.FAILED,
         "the agent tells what ended while no manager was there",
     )
-    told = next(t for t in swarm.tasks("web") if t.id == victim)
-    assert told.status.exit_code == 137
+    stored = next(t for t in swarm.tasks("web") if t.id == victim)
+    assert stored.status.exit_code == 137
     swarm.wait_running("web", 4)
     assert containers_of(worker)[survivor] == here[survivor]
     assert containers_of(swarm.lab.machine("w2")) == there
@@ -480,8 +480,8 @@ def test_a_node_is_drained_and_no_request_fails(swarm: LabCluster) -> None:
 
 def _requests(swarm: LabCluster) -> tuple[int, int]:
     """Return the number of the client's requests, and how many of them failed."""
-    told = swarm.cli("service", "logs", "--tail", "1", "--raw", "client", ok=False).split()
-    return (int(told[0]), int(told[2])) if len(told) == 4 else (0, 0)
+    counts = swarm.cli("service", "logs", "--tail", "1", "--raw", "client", ok=False).split()
+    return (int(counts[0]), int(counts[2])) if len(counts) == 4 else (0, 0)
 
 
 def test_placement_by_label(swarm: LabCluster) -> None:
@@ -553,7 +553,7 @@ services:
 """
 
 
-def _asked_inside(swarm: LabCluster, name: str) -> str:
+def _manager_behind_socket(swarm: LabCluster, name: str) -> str:
     """Return the manager that answers on the Docker socket in the agent's container on a machine, or "" if none
     does."""
     containers = containers_of(swarm.lab.machine(name))
@@ -591,15 +591,15 @@ def _seen_by_agent(swarm: LabCluster, name: str) -> tuple[str, list[str]]:
 def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path: Path) -> None:
     (tmp_path / "compose.yml").write_text(SOCKET)
     try:
-        said = swarm.run_cli("stack", "deploy", "-c", str(tmp_path / "compose.yml"), "sock")
-        assert (said.returncode, "does not run on w1, w2" in said.stderr) == (0, True), said.stderr
+        result = swarm.run_cli("stack", "deploy", "-c", str(tmp_path / "compose.yml"), "sock")
+        assert (result.returncode, "does not run on w1, w2" in result.stderr) == (0, True), result.stderr
         assert swarm.where(swarm.running("sock_agent")) == ["m1"]
         swarm.cli("node", "update", "--label-add", "pyswarm.docker-socket=true", "w1")
         until(lambda: swarm.on("sock_agent", "w1"), "it runs on the worker, too")
-        assert {_asked_inside(swarm, name) for name in ("m1", "w1")} == {"m1"}
+        assert {_manager_behind_socket(swarm, name) for name in ("m1", "w1")} == {"m1"}
         for name in ("m1", "w1"):
             assert _seen_by_agent(swarm, name) == (name, [task.id for task in swarm.on("sock_agent", name)])
         swarm.cli("node", "update", "--label-rm", "pyswarm.docker-socket", "w1")
-        until(lambda: not _asked_inside(swarm, "w1"), "nobody answers there any more")
+        until(lambda: not _manager_behind_socket(swarm, "w1"), "nobody answers there any more")
     finally:
         swarm.cli("stack", "rm", "sock", ok=False)

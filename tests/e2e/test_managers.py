@@ -103,10 +103,10 @@ def healthy(swarm: LabCluster, *names: str) -> None:
 
     def settled() -> bool:
         try:
-            told = manager_status(others(swarm)[0])
+            statuses = manager_status(others(swarm)[0])
         except PyswarmError:
             return False  # a demoted manager is still shutting down
-        managers = {name: status for name, status in told.items() if status}
+        managers = {name: status for name, status in statuses.items() if status}
         return set(managers) == set(names) and sorted(managers.values()) == ["Leader"] + ["Reachable"] * (
             len(names) - 1
         )
@@ -127,21 +127,21 @@ def test_any_manager_answers(swarm: LabCluster, tmp_path: Path) -> None:
     healthy(swarm, "m1", "m2", "m3")
     for machine in swarm.lab.machines[:3]:
         assert manager_status(machine)["m1"] == "Leader"
-        told = machine.pyswarm("info")
-        assert f"Is Leader: {'true' if machine.name == 'm1' else 'false'}" in told
-        assert all(f"{m.address}:2378" in told for m in swarm.lab.machines[:3])
+        output = machine.pyswarm("info")
+        assert f"Is Leader: {'true' if machine.name == 'm1' else 'false'}" in output
+        assert all(f"{m.address}:2378" in output for m in swarm.lab.machines[:3])
         write(machine, f"by-{machine.name}")
     for machine in swarm.lab.machines[:3]:
         assert configs(machine) >= {"by-m1", "by-m2", "by-m3"}
     # A user's role is enforced whichever manager forwards the call.
-    m2, m3, far = (swarm.lab.machine(name) for name in ("m2", "m3", "w1"))
+    m2, m3, remote = (swarm.lab.machine(name) for name in ("m2", "m3", "w1"))
     m2.pyswarm("user", "create", "eve")
     m2.pyswarm("context", "export", "eve", f"{tmp_path}/eve", "--user", "eve")
     eve = ("env", f"PYSWARM_CONFIG={tmp_path}/home", sys.executable, "-m", "cli.main")
-    far.exec(*eve, "context", "import", "eve", f"{tmp_path}/eve")
+    remote.exec(*eve, "context", "import", "eve", f"{tmp_path}/eve")
     eve = (*eve, "-c", "eve", "-H", f"tcp://{m3.address}:2378")
-    assert far.exec(*eve, "node", "ls", "-q").stdout.count("\n") == len(swarm.lab.machines)
-    assert "eve may not" in far.exec(*eve, "node", "update", "--availability", "drain", "w1").stderr
+    assert remote.exec(*eve, "node", "ls", "-q").stdout.count("\n") == len(swarm.lab.machines)
+    assert "eve may not" in remote.exec(*eve, "node", "update", "--availability", "drain", "w1").stderr
     worker = nodeconfig.load(swarm.lab.machine("w1").state)
     assert set(worker.managers) == {f"{m.address}:2378" for m in swarm.lab.machines[:3]}
 
@@ -293,14 +293,14 @@ def test_a_manager_is_demoted_and_promoted(swarm: LabCluster) -> None:
     machine = others(swarm, first)[0]
     rest = sorted(m.name for m in others(swarm, machine))
     config = nodeconfig.load(machine.state)
-    former = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
+    old_tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
     first.pyswarm("node", "demote", machine.name)
     until(lambda: machine.daemons() == ["supervisor", "agent"], "its manager has ended")
     healthy(swarm, *rest)
     until(lambda: not (machine.state / "etcd").exists(), "its copy of the cluster's state is gone")
     assert not (machine.state / "manager").exists()
     assert pki.identity(nodeconfig.load(machine.state).cert("node.pem")).role == "worker"
-    until(lambda: _refused(first, former), "its former certificate is a manager's no more")
+    until(lambda: _refused(first, old_tls), "its former certificate is a manager's no more")
     until(lambda: _state(first, machine.name) == NodeState.READY, "it is a worker")
     first.pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")

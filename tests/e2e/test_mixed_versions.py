@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root]
 def swarm(tmp_path: Path) -> Iterator[LabCluster]:
     cluster = LabCluster("s", 1, 2)
     try:
-        versions.install([cluster.lab.machine("w1")], versions.former_wheel(tmp_path / "wheels"))
+        versions.install([cluster.lab.machine("w1")], versions.previous_wheel(tmp_path / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build(WEB, web_context(cluster.directory))

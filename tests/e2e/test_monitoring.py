@@ -71,25 +71,27 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
     shared.cli("service", "create", "--name", "mon-once", "--restart-condition", "none", "busybox", "true")
     try:
         until(lambda: any(s.startswith("container_last_seen") for s in measured(shared)), "it is measured")
-        well = measured(shared)
-        assert firing(well, tmp_path) == set()
+        healthy = measured(shared)
+        assert firing(healthy, tmp_path) == set()
         shared.cli(
             "service", "create", "-d", "--name", "mon-no", "--constraint", "node.labels.x==1", "busybox"
         )
         assert firing(measured(shared), tmp_path) == {"ServiceLacksTasks"}
     finally:
         shared.cli("service", "rm", "mon", "mon-once", "mon-no")
-    limit = _one(well, "container_spec_memory_limit_bytes", 'swarm_service_name="mon"')
+    limit = _one(healthy, "container_spec_memory_limit_bytes", 'swarm_service_name="mon"')
     finding = 'pyswarm_node_findings{node_name="a",check="disk",severe="true"}'
     for alert, changes in {
         "ManagersDoNotAnswer": {'up{job="pyswarm"}': 0.0},
-        "ManagerUnreachable": {_one(well, "pyswarm_managers", '"unreachable"'): 1.0},
-        "NodeDown": {_one(well, "swarm_manager_nodes", '"down"'): 1.0},
+        "ManagerUnreachable": {_one(healthy, "pyswarm_managers", '"unreachable"'): 1.0},
+        "NodeDown": {_one(healthy, "swarm_manager_nodes", '"down"'): 1.0},
         "VolumeNotSaved": {'pyswarm_volume_failing{volume="data",kind="backup"}': 1.0},
         "NodeUnwell": {finding: 1.0},
-        "ContainerNearMemoryLimit": {limit.replace("spec_memory_limit", "memory_working_set"): well[limit]},
+        "ContainerNearMemoryLimit": {
+            limit.replace("spec_memory_limit", "memory_working_set"): healthy[limit]
+        },
     }.items():
-        assert firing({**well, **changes}, tmp_path) == {alert}
+        assert firing({**healthy, **changes}, tmp_path) == {alert}
 
 
 def _one(samples: Samples, name: str, mark: str) -> str:

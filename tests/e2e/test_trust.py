@@ -70,9 +70,9 @@ def healthy(swarm: LabCluster) -> None:
     """Wait until three managers can be reached, one of them leads, and every node is ready."""
 
     def settled() -> bool:
-        told = swarm.run_cli("node", "ls", "--format", "{{.ManagerStatus}}").stdout.split()
+        statuses = swarm.run_cli("node", "ls", "--format", "{{.ManagerStatus}}").stdout.split()
         ready = {n.status.state for n in swarm.nodes().values()} == {NodeState.READY}
-        return sorted(told) == ["Leader", "Reachable", "Reachable"] and ready
+        return sorted(statuses) == ["Leader", "Reachable", "Reachable"] and ready
 
     until(settled, "the managers and nodes are well")
 
@@ -82,7 +82,7 @@ def identity(machine: Machine) -> TLS:
     return TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
 
 
-def lets_in(machine: Machine, port: int, tls: TLS, directory: Path) -> bool:
+def accepts_client(machine: Machine, port: int, tls: TLS, directory: Path) -> bool:
     """Return whether a listener accepts a client with this certificate. The listener's own certificate is not
     verified."""
     (directory / "pair").write_bytes(tls.cert + tls.key)
@@ -108,7 +108,7 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
     """A worker that is down keeps the rotation from finishing, so that it outlives the leader that started it."""
     healthy(swarm)
     old, token = swarm.cli("ca"), swarm.cli("join-token", "-q", "worker").strip()
-    former = identity(swarm.lab.machine("m2"))
+    old_identity = identity(swarm.lab.machine("m2"))
     pids = {m.name: containers_of(m) for m in managers(swarm)}
     away = swarm.lab.machine("w1")
     away.kill()
@@ -117,7 +117,7 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
     until(lambda: rotation(swarm).certificates == 3, "the managers have renewed their certificates")
     assert rotation(swarm).waiting == ("w1",)
     assert swarm.cli("ca") == old, "the old root is in force as long as a node may come back with it"
-    assert lets_in(swarm.lab.machine("m3"), 2378, former, tmp_path)
+    assert accepts_client(swarm.lab.machine("m3"), 2378, old_identity, tmp_path)
     os.kill(supervisor.holder(swarm.first.run / "manager.lock"), signal.SIGKILL)
     other = swarm.lab.machine("m2")
     until(lambda: other.exec("pyswarm", "ca").stdout == old, "another manager leads")
@@ -136,7 +136,8 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
         for port in (2378, 2379, 2380):
             until(
                 lambda machine=machine, port=port: (
-                    lets_in(machine, port, own, tmp_path) and not lets_in(machine, port, former, tmp_path)
+                    accepts_client(machine, port, own, tmp_path)
+                    and not accepts_client(machine, port, old_identity, tmp_path)
                 ),
                 f"port {port} of {machine.name} refuses the old root's certificates, and takes the new one's",
             )
@@ -280,8 +281,8 @@ def test_a_cluster_whose_root_has_expired_is_recovered(tmp_path: Path) -> None:
         request = pki.create_request(config.cert("node.key"))
         nodeconfig.write_private(config.certs / "ca.pem", ended.cert)
         nodeconfig.write_private(config.certs / "node.pem", pki.sign(ended, request, subject, now - 86_400))
-        said = cluster.cli("init", "--force-new-cluster")
-        assert "join it again" in said and pki.join_token(config.cert("ca.pem"), "")[:-1] in said
+        output = cluster.cli("init", "--force-new-cluster")
+        assert "join it again" in output and pki.join_token(config.cert("ca.pem"), "")[:-1] in output
         until(lambda: "Ready" in cluster.cli("node", "ls"), "the node is ready")
         assert [t.id for t in cluster.wait_running("work", 1)] == [task.id]
         cluster.cli("service", "scale", "work=2")

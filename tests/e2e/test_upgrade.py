@@ -46,8 +46,8 @@ def swarm(request: pytest.FixtureRequest) -> Iterator[LabCluster]:
 
 def test_recorded_state_starts(swarm: LabCluster, request: pytest.FixtureRequest) -> None:
     path: Path = request.node.callspec.params["swarm"]
-    told = json.loads(path.with_suffix(".json").read_text())
-    assert sorted(swarm.cli("service", "ls", "--format", "{{.Name}}").split()) == told["names"]["service"]
+    summary = json.loads(path.with_suffix(".json").read_text())
+    assert sorted(swarm.cli("service", "ls", "--format", "{{.Name}}").split()) == summary["names"]["service"]
     swarm.cli(
         "service", "update", "-d", "--image", "busybox", "shop_web"
     )  # the state is pinned to the image that was built when it was recorded
@@ -73,10 +73,10 @@ def _newer_state_is_refused(swarm: LabCluster) -> None:
     asyncio.run(_raise_schema(nodeconfig.load(swarm.state)))
     os.kill(supervisor.holder(swarm.run / "manager.lock"), signal.SIGKILL)
 
-    def told() -> bool:
+    def summary() -> bool:
         return f"has schema {SCHEMA_VERSION + 1}" in swarm.run_cli("service", "ls").stderr
 
-    until(told, "the command line says what is wrong")
+    until(summary, "the command line says what is wrong")
 
 
 async def _raise_schema(config: nodeconfig.NodeConfig) -> None:

@@ -27,10 +27,10 @@ def test_a_node_gets_the_new_version_and_a_dependency_it_lacks(
 ) -> None:
     swarm = LabCluster("q", 1, 0)
     try:
-        first = versions.former_wheel(tmp_path, versions.ROOT / "tests/fixtures/code-0.1.0.tar.xz")
+        first = versions.previous_wheel(tmp_path, versions.ROOT / "tests/fixtures/code-0.1.0.tar.xz")
         versions.install(swarm.lab.machines, first, _system_python())
         swarm.init()
-        wheel = versions.present_wheel(tmp_path, "9.0", needs="made_up_library")
+        wheel = versions.current_wheel(tmp_path, "9.0", needs="made_up_library")
         library = versions.library_wheel(tmp_path / "index", "made_up_library")
         # Only the command can find the library: the daemons were started without these.
         monkeypatch.setenv("PIP_NO_INDEX", "1")

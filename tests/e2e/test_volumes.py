@@ -47,7 +47,7 @@ cd /data && mkdir -p a/b && echo first > who && echo deep > a/b/c && ln who same
 chown 12:34 a/b/c && chmod 2750 a/b && touch -d '2001-02-03 04:05:06' a/b/c && printf x > "$(printf 'odd\nname')"
 dd if=/dev/zero of=hole bs=1 count=1 seek=1G 2>/dev/null
 """
-LOOK = "cd /data && cat who a/b/c && stat -c '%a %u:%g %h %Y %s %N' who a/b a/b/c gone hole && ls | wc -l && du -k hole"
+LIST = "cd /data && cat who a/b/c && stat -c '%a %u:%g %h %Y %s %N' who a/b a/b/c gone hole && ls | wc -l && du -k hole"
 
 
 def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
@@ -57,16 +57,16 @@ def test_data_moves_with_its_service(swarm: LabCluster, tmp_path: Path) -> None:
     other = {"w1": "w2", "w2": "w1"}[home]
     swarm.cli("exec", "shop_db.1", "sh", "-c", FILL)
     assert "shop_db.1 (running)" in swarm.cli("volume", "ls")
-    held = swarm.cli("exec", "shop_db.1", "sh", "-c", LOOK)
+    held = swarm.cli("exec", "shop_db.1", "sh", "-c", LIST)
     try:
         assert swarm.cli("volume", "move", "shop_data", other) == "shop_data\n"
         until(lambda: swarm.where(swarm.running("shop_db")) == [other], "it runs where its data have come to")
-        assert swarm.cli("exec", "shop_db.1", "sh", "-c", LOOK) == held
+        assert swarm.cli("exec", "shop_db.1", "sh", "-c", LIST) == held
         until(lambda: _copies(swarm) == [other], "nothing is left behind")
 
         swarm.cli("node", "update", "--availability", "drain", other)
         until(lambda: swarm.where(swarm.running("shop_db")) == [home], "a drain takes the data along")
-        assert swarm.cli("exec", "shop_db.1", "sh", "-c", LOOK) == held
+        assert swarm.cli("exec", "shop_db.1", "sh", "-c", LIST) == held
     finally:
         swarm.cli("node", "update", "--availability", "active", other)
 

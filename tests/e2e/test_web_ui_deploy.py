@@ -10,12 +10,12 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
-from tests.e2e.browser import PATIENCE, open_web_ui
+from tests.e2e.browser import TIMEOUT_MS, open_web_ui
 from tests.e2e.cluster import Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
-TALK = (
+LOG_SCRIPT = (
     "i=0; while [ $i -lt 3000 ]; do i=$((i+1)); "
     'echo "{\\"level\\": \\"info\\", \\"msg\\": \\"<b>line $i</b>\\"}"; done; '
     'printf "ERROR \\\\033[31mno beans\\\\033[0m\\\\n" >&2; while sleep 0.2; do echo tick; done'
@@ -30,7 +30,7 @@ COMPOSE = """services:
 
 
 def test_deploy_logs_shell_and_events_work_in_the_browser(shared, tmp_path):
-    expect.set_options(timeout=PATIENCE)
+    expect.set_options(timeout=TIMEOUT_MS)
     with open_web_ui(shared.environment, tmp_path) as page:
         expect(page.get_by_role("link", name="Deploy")).to_be_visible()
         try:
@@ -56,7 +56,7 @@ def deploy(page: Page, cluster: Cluster) -> None:
     """Deploy: an error is shown at its line, the plan is shown before any change, and progress is shown until the stack
     runs."""
     visit(page, "/deploy")
-    text = COMPOSE.format(command=json.dumps(TALK.replace("$", "$$")))
+    text = COMPOSE.format(command=json.dumps(LOG_SCRIPT.replace("$", "$$")))
     page.get_by_label("compose.yml").fill(text)
     page.get_by_label("Stack", exact=True).fill("talks")
     expect(page.locator("code-editor .wrong")).to_contain_text('did you mean "environment"')

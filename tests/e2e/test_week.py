@@ -27,7 +27,7 @@ def swarm() -> Iterator[LabCluster]:
     """Two managers and a worker with the previous version, installed by pip, and a service with a published port."""
     cluster = LabCluster("q", 2, 1)
     try:
-        versions.install(cluster.lab.machines, versions.former_wheel(cluster.directory / "wheels"))
+        versions.install(cluster.lab.machines, versions.previous_wheel(cluster.directory / "wheels"))
         cluster.init()
         cluster.lab.join_all()
         cluster.build("busybox", busybox_context(cluster.directory))
@@ -83,23 +83,23 @@ def current_cli(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProce
 def upgraded(swarm: LabCluster, tmp_path: Path) -> None:
     """Ensure that all machines have the current version."""
     if any(node.description.engine_version != __version__ for node in swarm.nodes().values()):
-        done = current_cli(swarm, "upgrade", str(versions.present_wheel(tmp_path)))
+        done = current_cli(swarm, "upgrade", str(versions.current_wheel(tmp_path)))
         assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_path: Path) -> None:
     before = {task.id for task in swarm.running("web")}
-    wheel = str(versions.present_wheel(tmp_path))
+    wheel = str(versions.current_wheel(tmp_path))
     with Visitors(service_addresses(swarm)) as visitors:
         # Upgrade only one node: the previous version keeps leading, next to a newer manager.
         done = current_cli(swarm, "upgrade", wheel, "--node", "m2")
         assert done.returncode == 0, done.stdout + done.stderr
-        _works(swarm, "mixed")
+        _check_cluster_works(swarm, "mixed")
         done = current_cli(swarm, "upgrade", wheel)
         assert done.returncode == 0, done.stdout + done.stderr
         taken = {line.partition(":")[0] for line in done.stdout.splitlines()[1:]}
         assert taken == {"m1", "w1"}, "in which order, depends on who leads by now"
-        _works(swarm, "new")
+        _check_cluster_works(swarm, "new")
     assert not visitors.failures
     assert visitors.answers > 100
     assert {task.id for task in swarm.running("web")} == before, "no container was replaced"
@@ -108,7 +108,7 @@ def test_a_cluster_is_upgraded_while_it_serves_requests(swarm: LabCluster, tmp_p
 @pytest.mark.usefixtures("upgraded")
 def test_a_version_that_does_not_start_is_rolled_back(swarm: LabCluster) -> None:
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
-    versions.present_wheel(swarm.directory / "wheels", "0.9", node_agent__main=broken)
+    versions.current_wheel(swarm.directory / "wheels", "0.9", node_agent__main=broken)
     own = str(
         swarm.first.directory / "env/bin/python"
     )  # it downloads the version from the machine's original installation source
@@ -140,15 +140,15 @@ def test_settings_change_while_it_works(swarm: LabCluster) -> None:
 
 @pytest.mark.usefixtures("upgraded")
 def test_doctor_finds_and_fixes_network_problems_between_nodes(swarm: LabCluster) -> None:
-    def told() -> str:
+    def statuses() -> str:
         return swarm.run_cli("doctor", "--all").stdout
 
-    assert "VXLAN" not in told()
+    assert "VXLAN" not in statuses()
     worker = swarm.lab.machine("w1")
     chain = "add table inet fw; add chain inet fw in { type filter hook input priority 0; }"
     rule = f"{chain}; add rule inet fw in udp dport 4789 drop"
     assert worker.exec("nft", rule).returncode == 0
-    assert "VXLAN packets are blocked between w1 and the other nodes" in " ".join(told().split())
+    assert "VXLAN packets are blocked between w1 and the other nodes" in " ".join(statuses().split())
     assert worker.exec("nft", "delete table inet fw").returncode == 0
 
 
@@ -168,15 +168,15 @@ def test_everyday_commands_work(swarm: LabCluster) -> None:
     assert (swarm.directory / "week.backup").stat().st_size > 1000
 
 
-def _works(swarm: LabCluster, word: str) -> None:
+def _check_cluster_works(swarm: LabCluster, word: str) -> None:
     """Check, for any mix of versions, that each manager answers, one leads, writes are accepted, and tasks start and
     stop."""
     managers = [machine for machine in swarm.lab.machines if machine.role == "manager"]
 
     def healthy() -> bool:
-        told = swarm.run_cli("node", "ls", "--format", "{{.ManagerStatus}}").stdout.split()
+        statuses = swarm.run_cli("node", "ls", "--format", "{{.ManagerStatus}}").stdout.split()
         ready = {node.status.state for node in swarm.nodes().values()} == {NodeState.READY}
-        return sorted(told) == ["Leader", "Reachable"] and ready
+        return sorted(statuses) == ["Leader", "Reachable"] and ready
 
     until(healthy, "the managers and nodes are well")
     swarm.cli("service", "create", "-d", "--name", word, "--mode", "global", "busybox", *SLEEPER)

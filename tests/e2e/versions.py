@@ -14,12 +14,12 @@ from cli.machine.lab import Machine
 from pyswarm import __version__
 
 ROOT = Path(__file__).parents[2]
-FORMER = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
+PREVIOUS_CODE = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
 """The code of the previous release (see tests/fixtures/record_code.sh)."""
-_ROOMS = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
+_PACKAGES = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
-def former_wheel(directory: Path, code: Path = FORMER) -> Path:
+def previous_wheel(directory: Path, code: Path = PREVIOUS_CODE) -> Path:
     with tarfile.open(code) as archive:
         files = {
             member.name: archive.extractfile(member).read()  # type: ignore[union-attr]
@@ -29,11 +29,11 @@ def former_wheel(directory: Path, code: Path = FORMER) -> Path:
     return _wheel(directory, code.name.removeprefix("code-").removesuffix(".tar.xz"), files)
 
 
-def present_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
+def current_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
     """Build a wheel of this checkout. `needs` adds a requirement. `changed` replaces the text of files, which are named
     with `__` for `/` and without `.py`."""
     version = version or f"{__version__}.1"
-    paths = (path for room in _ROOMS for path in (ROOT / room).rglob("*"))
+    paths = (path for package in _PACKAGES for path in (ROOT / package).rglob("*"))
     kept = (path for path in paths if path.is_file() and "__pycache__" not in path.parts)
     files = {str(path.relative_to(ROOT)): path.read_bytes() for path in kept}
     first = files["pyswarm/__init__.py"].replace(f'"{__version__}"'.encode(), f'"{version}"'.encode())

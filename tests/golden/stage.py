@@ -77,7 +77,7 @@ from pyswarm.transport.rpc import Peer
 START = 1_700_006_400.0
 """2023-11-15 00:00:00 UTC."""
 GIB = 1 << 30
-MOST_ROUNDS = 200
+MAX_ROUNDS = 200
 _MODES = {
     "replicated": "replicated",
     "global": "global",
@@ -108,7 +108,7 @@ class Stage:
         self._planner = Planner(self._state, (*reconcilers(self.use, self.proxies), Allocator(), Scheduler()))
         self._numbers: dict[str, str] = {}
         self._frozen = False
-        self._led = True
+        self._has_leader = True
         self._put(Cluster(id="cluster"))
 
     # ---------------------------------------------------------------------------------- the loop
@@ -123,14 +123,14 @@ class Stage:
     def _change(self, mutation: Callable[[Transaction], object]) -> None:
         transaction = Transaction(self._state, self.now)
         mutation(transaction)
-        if not self._led:
+        if not self._has_leader:
             self._state.settle([], 1)
             return
         self._planner.note(transaction.changes)
         self._round()
 
     def _round(self) -> None:
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             self._planner.wake(self.now)
             self._planner.sweep(self.now)
             due = self._planner.timers.next()
@@ -154,7 +154,7 @@ class Stage:
 
     def new_leader(self) -> None:
         """Let another manager take over. Only the stored objects survive."""
-        self._led = True
+        self._has_leader = True
         objects = [obj for kind in _ALL for obj in kind(self)]
         self._state = State(SeededIds(int(self.now)))
         self._state.load(objects, 1)
@@ -166,7 +166,7 @@ class Stage:
 
     def _run_nodes(self) -> None:
         """Let every node that is up carry out its assignments instantly, until nothing is left to do."""
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             moved = [] if self._frozen else [t for t in self.view.tasks() if self._next_state(t) is not None]
             volumes = [] if self._frozen else [v for v in self.view.volumes() if self._copied(v) is not v]
             if volumes:
@@ -238,24 +238,24 @@ class Stage:
         words = shlex.split(line)
         verb = words[0].replace("-", "_")
         plain = [w for w in words[1:] if "=" not in w]
-        said = dict(w.split("=", 1) for w in words[1:] if "=" in w)
+        options = dict(w.split("=", 1) for w in words[1:] if "=" in w)
         command = getattr(self, f"do_{verb}", None)
         if command is None:
             raise AssertionError(f"no such command: {line}")
-        command(plain, said)
+        command(plain, options)
         if verb != "tick":
             self._run_nodes()
 
-    def do_node(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_node(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
-            labels = dict(pair.split(":", 1) for pair in said.get("labels", "").split(",") if pair)
+            labels = dict(pair.split(":", 1) for pair in options.get("labels", "").split(",") if pair)
             resources = Resources(
-                nano_cpus=int(float(said.get("cpus", "4")) * 1e9),
-                memory=int(float(said.get("memory", "4")) * GIB),
-                generic=_gpus(said),
+                nano_cpus=int(float(options.get("cpus", "4")) * 1e9),
+                memory=int(float(options.get("memory", "4")) * GIB),
+                generic=_gpus(options),
             )
-            held = tuple(said["holds"].split(",")) if "holds" in said else ()
-            current = said.get("version") != "0.2.0"
+            held = tuple(options["holds"].split(",")) if "holds" in options else ()
+            current = options.get("version") != "0.2.0"
             description = NodeDescription(hostname=name, resources=resources, volumes=held, preflight=current)
             status = NodeStatus(state=NodeState.READY, since=self.now)
             self._put(Node(id=name, spec=NodeSpec(labels=labels), description=description, status=status))
@@ -265,23 +265,23 @@ class Stage:
         assert node is not None, f"no node {name}"
         self._put(change(node))
 
-    def do_down(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_down(self, names: list[str], options: Mapping[str, str]) -> None:
         status = NodeStatus(state=NodeState.DOWN, since=self.now)
         for name in names:
             self._node(name, lambda node: replace(node, status=status))
 
-    def do_shutdown(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_shutdown(self, names: list[str], options: Mapping[str, str]) -> None:
         """The nodes' machines shut down, and their agents report that."""
         status = NodeStatus(state=NodeState.DISCONNECTED, since=self.now)
         for name in names:
             self._node(name, lambda node: replace(node, status=status))
 
-    def do_up(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_up(self, names: list[str], options: Mapping[str, str]) -> None:
         status = NodeStatus(state=NodeState.READY, since=self.now)
         for name in names:
             self._node(name, lambda node: replace(node, status=status))
 
-    def do_reconnect(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_reconnect(self, names: list[str], options: Mapping[str, str]) -> None:
         """The nodes were only cut off: their agents register again, with all containers still running."""
         for name in names:
             node = self.view.get(Node, name)
@@ -290,96 +290,96 @@ class Stage:
             request = SessionRequest(description=node.description, running_tasks=tuple(running))
             self._change(partial(register, request=request, peer=Peer("worker", name)))
 
-    def do_availability(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_availability(self, names: list[str], options: Mapping[str, str]) -> None:
         to = names[1]
         self._node(names[0], lambda node: replace(node, spec=replace(node.spec, availability=to)))  # type: ignore[arg-type]
 
-    def do_label(self, names: list[str], said: Mapping[str, str]) -> None:
-        self._node(names[0], lambda node: replace(node, spec=replace(node.spec, labels=dict(said))))
+    def do_label(self, names: list[str], options: Mapping[str, str]) -> None:
+        self._node(names[0], lambda node: replace(node, spec=replace(node.spec, labels=dict(options))))
 
-    def do_resize(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_resize(self, names: list[str], options: Mapping[str, str]) -> None:
         def change(node: Node) -> Node:
             resources = node.description.resources
-            if "memory" in said:
-                resources = replace(resources, memory=int(float(said["memory"]) * GIB))
-            if "gpus" in said:
-                resources = replace(resources, generic=_gpus(said))
+            if "memory" in options:
+                resources = replace(resources, memory=int(float(options["memory"]) * GIB))
+            if "gpus" in options:
+                resources = replace(resources, generic=_gpus(options))
             return replace(node, description=replace(node.description, resources=resources))
 
         self._node(names[0], change)
 
-    def do_forget_node(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_forget_node(self, names: list[str], options: Mapping[str, str]) -> None:
         node = self.view.get(Node, names[0])
         assert node is not None
         self._change(lambda tx: tx.delete(node))
 
-    def do_forget_service(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_forget_service(self, names: list[str], options: Mapping[str, str]) -> None:
         """Delete only the service's record, as after a backup was restored."""
         service = self._service(names[0])
         self._change(lambda tx: tx.delete(service))
 
-    def do_forget_task(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_forget_task(self, names: list[str], options: Mapping[str, str]) -> None:
         task = self._task(names[0])
         self._change(lambda tx: tx.delete(task))
 
-    def do_cluster(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_cluster(self, names: list[str], options: Mapping[str, str]) -> None:
         cluster = self.view.cluster
         assert cluster is not None
         spec = replace(
             cluster.spec,
-            task_history_limit=int(said.get("history", cluster.spec.task_history_limit)),
-            rebalance=said.get("rebalance", cluster.spec.rebalance),  # type: ignore[arg-type]
+            task_history_limit=int(options.get("history", cluster.spec.task_history_limit)),
+            rebalance=options.get("rebalance", cluster.spec.rebalance),  # type: ignore[arg-type]
         )
         self._put(replace(cluster, spec=spec))
 
-    def do_network(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_network(self, names: list[str], options: Mapping[str, str]) -> None:
         """Create the network `net`, on which services have their fixed addresses."""
-        self._put(Network(id="net", spec=NetworkSpec(name="net", ipam=(IpamPool(subnet=said["subnet"]),))))
+        self._put(Network(id="net", spec=NetworkSpec(name="net", ipam=(IpamPool(subnet=options["subnet"]),))))
 
-    def do_ingress(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_ingress(self, names: list[str], options: Mapping[str, str]) -> None:
         """Create the ingress network, which services with domains need."""
         self._put(Network(id="ingress", spec=INGRESS))
 
-    def do_create(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_create(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
-            self._change(lambda tx, name=name: create_service(tx, changed(ServiceSpec(name=name), said)))
+            self._change(lambda tx, name=name: create_service(tx, changed(ServiceSpec(name=name), options)))
 
     def _service(self, name: str) -> Service:
         service = self.view.by_name(Service, name)
         assert service is not None, f"no service {name}"
         return service
 
-    def do_update(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_update(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])
-        self._change(lambda tx: update_service(tx, service, changed(service.spec, said)))
+        self._change(lambda tx: update_service(tx, service, changed(service.spec, options)))
 
-    def do_redeploy(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_redeploy(self, names: list[str], options: Mapping[str, str]) -> None:
         """The same spec is deployed again."""
         service = self._service(names[0])
         self._change(lambda tx: retry_failed(tx, service))
 
-    def do_force(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_force(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: update_service(tx, service, service.spec, force=True))
 
-    def do_scale(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_scale(self, names: list[str], options: Mapping[str, str]) -> None:
         self.do_update(names, {"replicas": names[1]})
 
-    def do_rollback(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_rollback(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: rollback_service(tx, service))
 
-    def do_promote(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_promote(self, names: list[str], options: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: promote_service(tx, service))
 
-    def do_traffic(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_traffic(self, names: list[str], options: Mapping[str, str]) -> None:
         """The proxies report the totals of one task: `requests=100 errors=2`."""
-        counts = TaskTraffic(task_id=self._task(names[0]).id, **{key: int(n) for key, n in said.items()})
+        counts = TaskTraffic(task_id=self._task(names[0]).id, **{key: int(n) for key, n in options.items()})
         for number, node in enumerate(self.view.nodes()):
             self.proxies[node.id] = ProxyReport(tasks=() if number else (counts,))
 
-    def do_remove(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_remove(self, names: list[str], options: Mapping[str, str]) -> None:
         self._put(*(replace(self._service(name), pending_delete=True) for name in names))
 
     def _task(self, name: str) -> Task:
@@ -393,33 +393,33 @@ class Stage:
         assert found, f"no task {name}"
         return max(found, key=lambda task: task.meta.created_at)
 
-    def do_bind(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_bind(self, names: list[str], options: Mapping[str, str]) -> None:
         volume = self.view.by_name(Volume, names[0])
         assert volume is not None, f"no volume {names[0]}"
         self._change(lambda tx: bind_volume(tx, volume, names[1]))
 
-    def do_volume(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_volume(self, names: list[str], options: Mapping[str, str]) -> None:
         """Declare a volume: `per_node=true`, `type=nfs`, `copies=2`, `failover=2m`."""
         for name in names:
-            per_node = {"true": True, "false": False}.get(said.get("per_node", ""))
-            options = {"type": said["type"]} if "type" in said else {}
+            per_node = {"true": True, "false": False}.get(options.get("per_node", ""))
+            driver_options = {"type": options["type"]} if "type" in options else {}
             spec = VolumeSpec(
                 name=name,
-                driver=Driver(name="local", options=options),
+                driver=Driver(name="local", options=driver_options),
                 per_node=per_node,
-                copies=int(said.get("copies", "0")),
-                failover=seconds(said["failover"]) if "failover" in said else None,
+                copies=int(options.get("copies", "0")),
+                failover=seconds(options["failover"]) if "failover" in options else None,
             )
             self._put(Volume(id=f"volume-{name}", spec=spec))
 
-    def do_copied(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_copied(self, names: list[str], options: Mapping[str, str]) -> None:
         """Record that these nodes have received replicas of a volume."""
         for node_id in names[1:]:
             volume = self.view.by_name(Volume, names[0])
             assert volume is not None, f"no volume {names[0]}"
             self._put(with_copy(volume, VolumeCopy(node_id=node_id, at=self.now)))
 
-    def do_restore(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_restore(self, names: list[str], options: Mapping[str, str]) -> None:
         """Restore a volume from its last backup, on the given node if there is one."""
         volume = self.view.by_name(Volume, names[0])
         assert volume is not None, f"no volume {names[0]}"
@@ -430,55 +430,57 @@ class Stage:
             lambda tx: restore_volume(tx, self.view.get(Volume, volume.id) or volume, "latest", node)
         )
 
-    def do_forget_volumes(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_forget_volumes(self, names: list[str], options: Mapping[str, str]) -> None:
         """Clear the volumes' home nodes, as in clusters of earlier versions."""
-        self._led = False
+        self._has_leader = False
         self._change(lambda tx: [tx.delete(volume) for volume in list(self.view.volumes())])
 
-    def do_fail(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_fail(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
             task = self._task(name)
             self._change(
                 lambda tx, task=task: self._report(tx, task, TaskState.FAILED, "task: non-zero exit (1)")
             )
 
-    def do_reject(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_reject(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
             task = self._task(name)
             self._change(lambda tx, task=task: self._report(tx, task, TaskState.REJECTED, "no such image"))
 
-    def do_complete(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_complete(self, names: list[str], options: Mapping[str, str]) -> None:
         for name in names:
             task = self._task(name)
             self._change(lambda tx, task=task: self._report(tx, task, TaskState.COMPLETE))
 
-    def do_tick(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_tick(self, names: list[str], options: Mapping[str, str]) -> None:
         self.tick(seconds(names[0]))
 
-    def do_freeze(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_freeze(self, names: list[str], options: Mapping[str, str]) -> None:
         """The nodes stop carrying out their assignments, until `thaw`."""
         self._frozen = True
 
-    def do_thaw(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_thaw(self, names: list[str], options: Mapping[str, str]) -> None:
         self._frozen = False
 
-    def do_nobody_leads(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_nobody_leads(self, names: list[str], options: Mapping[str, str]) -> None:
         """From now on, changes are stored but no reconciler runs, until `new-leader`."""
-        self._led = False
+        self._has_leader = False
 
-    def do_new_leader(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_new_leader(self, names: list[str], options: Mapping[str, str]) -> None:
         self.new_leader()
 
-    def do_outage(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_outage(self, names: list[str], options: Mapping[str, str]) -> None:
         """Time passes without a leader, and then a new leader takes over."""
         self.now += seconds(names[0])
         self.new_leader()
 
-    def do_use(self, names: list[str], said: Mapping[str, str]) -> None:
+    def do_use(self, names: list[str], options: Mapping[str, str]) -> None:
         """Set the resource usage of a service's running tasks, until the end of the next tick."""
         for task in self.view.tasks_of_service(self._service(names[0]).id):
             self.use[task.id] = TaskUse(
-                at=self.now + 15, nano_cpus=float(said["cpus"]) * 1e9, memory=int(said.get("memory", "0"))
+                at=self.now + 15,
+                nano_cpus=float(options["cpus"]) * 1e9,
+                memory=int(options.get("memory", "0")),
             )
 
     # ---------------------------------------------------------------------------------- the table
@@ -560,14 +562,14 @@ _ALL: tuple[Callable[[Stage], Iterable[Object]], ...] = (
 )
 
 
-def _gpus(said: Mapping[str, str]) -> tuple[GenericResource, ...]:
-    count = int(said.get("gpus", "0"))
+def _gpus(options: Mapping[str, str]) -> tuple[GenericResource, ...]:
+    count = int(options.get("gpus", "0"))
     return (GenericResource(kind="gpu", value=count),) if count else ()
 
 
-def changed(spec: ServiceSpec, said: Mapping[str, str]) -> ServiceSpec:
+def changed(spec: ServiceSpec, options: Mapping[str, str]) -> ServiceSpec:
     """Return the spec with a command's settings applied."""
-    for key, value in said.items():
+    for key, value in options.items():
         spec = _set(spec, key, value)
     return spec
 
@@ -621,9 +623,13 @@ def _set_rest(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
         port = PortConfig(target_port=80, published_port=int(value), publish_mode="host")
         return replace(spec, endpoint=EndpointSpec(ports=(port,)))
     if key in ("address", "mac"):
-        wish = NetworkAttachmentSpec(target="net")
-        wish = replace(wish, addresses=(value,)) if key == "address" else replace(wish, mac_address=value)
-        return replace(spec, task=replace(task, networks=(wish,)))
+        attachment = NetworkAttachmentSpec(target="net")
+        attachment = (
+            replace(attachment, addresses=(value,))
+            if key == "address"
+            else replace(attachment, mac_address=value)
+        )
+        return replace(spec, task=replace(task, networks=(attachment,)))
     if key == "rebalance":
         return replace(spec, rebalance=value)
     if key in ("volume", "reads"):

@@ -133,7 +133,7 @@ async def printed(paths: Paths, task_id: str) -> str:
     return data.decode()
 
 
-async def said(runtime: Conmon, paths: Paths, task_id: str, word: str) -> None:
+async def wait_for_output(runtime: Conmon, paths: Paths, task_id: str, word: str) -> None:
     """Wait until the container has printed a word."""
     async with asyncio.timeout(DEADLINE):
         async for line in Logs(paths).read(task_id, Wanted(follow=True)):
@@ -142,7 +142,7 @@ async def said(runtime: Conmon, paths: Paths, task_id: str, word: str) -> None:
     pytest.fail(f"the container ended without saying {word!r}")
 
 
-async def gone(pid: int) -> None:
+async def wait_for_process_exit(pid: int) -> None:
     """Wait until a process that is not our child has ended."""
     try:
         descriptor = os.pidfd_open(pid)

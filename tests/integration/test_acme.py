@@ -44,13 +44,13 @@ def no_route_out(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     libc = ctypes.CDLL(None)
-    with open("/proc/thread-self/ns/net") as former:
+    with open("/proc/thread-self/ns/net") as original:
         assert libc.unshare(_CLONE_NEWNET) == 0
         try:
             subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
             yield
         finally:
-            assert libc.setns(former.fileno(), _CLONE_NEWNET) == 0
+            assert libc.setns(original.fileno(), _CLONE_NEWNET) == 0
 
 
 @pytest.fixture

@@ -424,7 +424,7 @@ async def test_only_manager_certificates_are_accepted(member: Member, root: KeyP
 async def test_revoked_certificates_are_refused_across_restarts(member: Member, root: KeyPair) -> None:
     await member.start()
     await write_some(member)
-    former = manager_tls(root, "m2", "127.0.0.1")
+    previous = manager_tls(root, "m2", "127.0.0.1")
 
     async def tries(tls: TLS) -> bool:
         client = EtcdClient([member.config.local_endpoint], tls, timeout=2.0)
@@ -435,20 +435,20 @@ async def test_revoked_certificates_are_refused_across_restarts(member: Member, 
         finally:
             await client.close()
 
-    assert await tries(former)
-    member.process.set_revoked([identity(former.cert).serial, "abcdef"], time.time())
-    assert not await tries(former)
+    assert await tries(previous)
+    member.process.set_revoked([identity(previous.cert).serial, "abcdef"], time.time())
+    assert not await tries(previous)
     assert await tries(member.tls)
     assert await tries(manager_tls(root, "m3", "127.0.0.1"))
     member.kill()
     await until(lambda: member.process.restarts == 1)
     await member.process.wait_ready()
-    assert not await tries(former)
+    assert not await tries(previous)
     await member.stop()
     await member.start()
-    assert not await tries(former)
+    assert not await tries(previous)
     member.process.set_revoked([], time.time())
-    assert await tries(former)
+    assert await tries(previous)
 
 
 async def test_renewed_certificate_is_used_without_a_restart(member: Member, root: KeyPair) -> None:

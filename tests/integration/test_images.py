@@ -321,7 +321,7 @@ def silent(line: str) -> None:
     del line
 
 
-class Later(SystemClock):
+class AdvancedClock(SystemClock):
     """The machine's clock, advanced by some hours."""
 
     hours = 0
@@ -343,7 +343,7 @@ async def test_a_full_disk_evicts_images_that_can_be_pulled_again(
         await images.push(name)
         await images.remove(name)
         await images.pull(name)
-    clock = Later()
+    clock = AdvancedClock()
     successor = Images(lab.paths, clock=clock)
     assert await successor.collect((), lambda: 0.99) == []  # all were pulled a moment ago
     clock.hours = 2
@@ -442,7 +442,7 @@ async def test_modern_dockerfile_syntax(lab: Lab, images: Images) -> None:
     (lab.context / "kept").write_text("from the context")
     (lab.context / ".dockerignore").write_text("  left out  \nbusy*\n! busybox\n")
     key = lab.directory / "key"
-    await _made_key(key)
+    await _generate_key(key)
     inline = """\
 # syntax=docker/dockerfile:1
 FROM scratch
@@ -516,7 +516,7 @@ RUN grep CapEff /proc/self/status > /capabilities
         )
 
 
-async def _made_key(file: Path) -> None:
+async def _generate_key(file: Path) -> None:
     process = await asyncio.create_subprocess_exec(
         "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(file)
     )
@@ -531,8 +531,10 @@ async def test_import(lab: Lab, images: Images) -> None:
         link = tarfile.TarInfo("bin/sh")
         link.type, link.linkname = tarfile.SYMTYPE, "busybox"
         archive.addfile(link)
-    said = ("ENV A=1", 'CMD ["/bin/sh"]')
-    image_id = await images.take(root, ImageMetadata(name="root:1", comment="from a file", instructions=said))
+    instructions = ("ENV A=1", 'CMD ["/bin/sh"]')
+    image_id = await images.take(
+        root, ImageMetadata(name="root:1", comment="from a file", instructions=instructions)
+    )
     config = await images.ensure("root:1", "never", "")
     assert (config.id, config.cmd, "A=1" in config.env) == (image_id, ("/bin/sh",), True)
     assert (await images.mount(config) / "bin" / "sh").readlink() == Path("busybox")

@@ -25,7 +25,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
-from tests.etcd_rig import Group, manager_tls, new_root, three, when_ready
+from tests.etcd_rig import Group, manager_tls, new_root, three_members, when_ready
 from tests.store_contract import lead_once, service, take, task, within
 
 pytestmark = pytest.mark.root
@@ -59,10 +59,10 @@ def summary(states: list[MemberState]) -> list[tuple[str, bool, bool]]:
 
 
 async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
-    members = await three(group)
+    members = await three_members(group)
     membership = group.membership()
     assert summary(await membership.status()) == [(f"m{n}", False, True) for n in (1, 2, 3)]
-    assert "waiting until all managers have been connected for 5 seconds" in group.said
+    assert "waiting until all managers have been connected for 5 seconds" in group.retry_reasons
     stores = [group.store(member) for member in members]
     await stores[0].commit([Put(task("t1"))])
     for store in stores:
@@ -86,7 +86,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
 
 
 async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
-    members = await three(group)
+    members = await three_members(group)
     leader = await group.leader()
     others = [m for m in members if m is not leader]
     store = group.store(leader, *others)
@@ -106,7 +106,7 @@ async def test_writes_continue_after_the_leader_is_killed(group: Group) -> None:
 
 async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> None:
     """Its etcd was restarted at another address. The others find it there, even when the quorum depends on it."""
-    _, second, third = await three(group)
+    _, second, third = await three_members(group)
     await third.stop()
     third.tls = manager_tls(group.root, "m3", "127.0.0.99")
     third.config = replace(third.config, address="127.0.0.99")
@@ -123,7 +123,7 @@ async def test_a_member_is_found_at_its_machines_new_address(group: Group) -> No
 
 
 async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) -> None:
-    members = await three(group)
+    members = await three_members(group)
     leader = await group.leader()
     others = [m for m in members if m is not leader]
     here, there = group.store(leader), group.store(*others)
@@ -152,7 +152,7 @@ async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) ->
 
 async def test_clients_of_a_partitioned_member_switch_to_the_others(group: Group) -> None:
     """A member without a leader refuses requests. The client continues on another member, including its watch."""
-    members = await three(group)
+    members = await three_members(group)
     store = group.store(*members)
     async with store.watch((await store.list()).revision) as batches:
         first = await store.commit([Put(task("t1"))])
@@ -171,7 +171,7 @@ async def test_clients_of_a_partitioned_member_switch_to_the_others(group: Group
 
 
 async def test_without_a_quorum_nothing_is_written_and_the_error_says_so(group: Group) -> None:
-    members = await three(group)
+    members = await three_members(group)
     store = group.store(members[0])
     await store.commit([Put(task("t1"))])
     for member in members[1:]:

@@ -203,8 +203,10 @@ async def test_the_next_server_is_tried_when_one_fails(lab: Lab, code: int) -> N
     await machine.call("apply", tables(net), (), by_id(client, alone))
     await machine.call("attach_many", [client, alone])
     lab.in_outside(lambda: _add_address(f"{first}/24"))
-    for address, says in ((first, code), (second, 0)):
-        server = lab.in_outside(lambda address=address, says=says: Upstream(address, says))
+    for address, response_code in ((first, code), (second, 0)):
+        server = lab.in_outside(
+            lambda address=address, response_code=response_code: Upstream(address, response_code)
+        )
         lab.on_close(server.close)
     for tcp in (False, True):
         assert found(ask(machine, "client", "example.com", tcp=tcp)) == ["198.51.100.7"]

@@ -34,7 +34,7 @@ async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
         lab.close()
 
 
-async def _ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
+async def _tunnel_ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:
     """Return the tunnel endpoints, as the managers derive them from the nodes' descriptions."""
     return tuple([TunnelEnd(node_addr=m.addr, key=await m.call("wireguard_key")) for m in machines])
 
@@ -76,7 +76,7 @@ def _tapped(lab: Lab, machine: Machine) -> Generator[Wire]:
         wire.close()
 
 
-def _say(address: str, text: bytes, port: int = 80) -> bytes:
+def _send_text(address: str, text: bytes, port: int = 80) -> bytes:
     """Send text to an Echo, and return the reply."""
     with socket.create_connection((address, port), timeout=10) as connection:
         greeting = connection.recv(1000)
@@ -102,7 +102,7 @@ async def _deploy(machines: Sequence[Machine], nets: Sequence[Net], tasks: dict[
 async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> None:
     one, two, _ = lab.machines
     plain = Net("plain", 4097, "10.0.1.0/24")
-    secret = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _ends((one, two)))
+    secret = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _tunnel_ends((one, two)))
     for net in (plain, secret):
         net.service("web", 2)
         for number, machine in enumerate((one, two)):
@@ -112,55 +112,55 @@ async def test_an_encrypted_network_sends_nothing_in_plain_text(lab: Lab) -> Non
     long = text * 20_000
     with _tapped(lab, two) as wire, echo(one, "m1"), echo(two, "m2"):
         assert one.in_task("m1", lambda: _resolve("web.secret")) == ["10.0.2.2"]
-        assert one.in_task("m1", lambda: _say("10.0.2.2", long)) == b"m2 " + long
-        assert two.in_task("m2", lambda: _say("10.0.2.10", long)) == b"m1 " + long
+        assert one.in_task("m1", lambda: _send_text("10.0.2.2", long)) == b"m2 " + long
+        assert two.in_task("m2", lambda: _send_text("10.0.2.10", long)) == b"m1 " + long
         assert not wire.carries(text)
         sizes = {len(frame) for frame in wire.frames}
         assert 1450 <= max(sizes) <= 1514, "packets are as large as the wire takes, and none was cut in two"
         assert not any(frame[12:14] == b"\x08\x00" and frame[20] & 0x3F for frame in wire.frames)
-        assert one.in_task("m1", lambda: _say("10.0.1.2", text)) == b"m2 " + text
+        assert one.in_task("m1", lambda: _send_text("10.0.1.2", text)) == b"m2 " + text
         until(lambda: wire.carries(text))
 
 
 async def test_traffic_continues_while_keys_programs_and_agents_are_replaced(lab: Lab) -> None:
     one, two, three = lab.machines
-    net = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _ends((one, two)))
+    net = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _tunnel_ends((one, two)))
     for number, machine in enumerate((one, two)):
         net.member(machine.name, "web", machine, 10 + number)
     tasks = {m.name: task(m.name, net) for m in (one, two)}
     await _deploy((one, two), (net,), tasks)
-    with echo(one, "m1"), echo(two, "m2"), two.in_task("m2", lambda: _Talk("10.0.2.10")) as talk:
-        talk.say()
+    with echo(one, "m1"), echo(two, "m2"), two.in_task("m2", lambda: _OpenConnection("10.0.2.10")) as talk:
+        talk.send_text()
         # a third node joins
         net.member("m3", "web", three, 12)
-        net.tunnel_ends = await _ends(lab.machines)
+        net.tunnel_ends = await _tunnel_ends(lab.machines)
         tasks["m3"] = task("m3", net)
         await _deploy((three,), (net,), tasks)
         for machine in (one, two):
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
         assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
         # a new key is reported first, and used once it is in the tables
-        former = await one.call("wireguard_key")
+        previous = await one.call("wireguard_key")
         assert await one.call("renew_wireguard_key", 4e9, 1.0)
-        assert await one.call("wireguard_key") != former
-        talk.say()
-        net.tunnel_ends = await _ends(lab.machines)
+        assert await one.call("wireguard_key") != previous
+        talk.send_text()
+        net.tunnel_ends = await _tunnel_ends(lab.machines)
         for machine in (two, one, three):
             await machine.call("apply", tables(net), (), by_id(tasks[machine.name]))
-        talk.say()
+        talk.send_text()
         assert three.in_task("m3", lambda: tcp("10.0.2.10", timeout=20)) == "m1 10.0.2.12"
         # the agent dies: the network keeps working, and the next agent takes it over
         one.kill()
-        talk.say()
+        talk.send_text()
         await one.start()
         await one.call("apply", tables(net), (), by_id(tasks["m1"]))
         assert await one.call("repair") == []
-        talk.say()
+        talk.send_text()
         # wireguard-go dies and is restarted immediately. The kernel's WireGuard cannot die.
-        in_kernel = _end_device(two) == ["wireguard"]
+        in_kernel = _remove_device(two) == ["wireguard"]
         if in_kernel:
             await two.call("repair")
-        await asyncio.to_thread(talk.say)
+        await asyncio.to_thread(talk.send_text)
         buffers = two.inside(_wireguard_buffers)
         assert len(buffers) == (0 if in_kernel else 2) and all("rb16777216" in line for line in buffers)
 
@@ -171,7 +171,7 @@ def _wireguard_buffers() -> list[str]:
     return [line for line in shown.splitlines() if "wireguard-go" in line]
 
 
-def _end_device(machine: Machine) -> list[str]:
+def _remove_device(machine: Machine) -> list[str]:
     """Remove the device, as if its process had been killed, and return the kind of the device."""
 
     def delete() -> list[str]:
@@ -183,18 +183,18 @@ def _end_device(machine: Machine) -> list[str]:
     return namespaces.run_in(machine.paths.run / "network" / "tunnel", delete)
 
 
-class _Talk:
+class _OpenConnection:
     """A connection to an Echo that must stay open throughout the test."""
 
     def __init__(self, address: str) -> None:
         self._connection = socket.create_connection((address, 80), timeout=10)
         self._connection.recv(1000)
 
-    def say(self) -> None:
+    def send_text(self) -> None:
         self._connection.sendall(b"still there?")
         assert self._connection.recv(1000) == b"still there?"
 
-    def __enter__(self) -> _Talk:
+    def __enter__(self) -> _OpenConnection:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -208,7 +208,7 @@ async def test_a_node_without_wireguard_says_what_to_install(lab: Lab) -> None:
     two.programs = str(lab.directory)
     await two.start()
     assert await two.call("wireguard_key") == ""
-    net = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _ends((one,)))
+    net = Net("secret", 4098, "10.0.2.0/24", driver=ENCRYPTED, tunnel_ends=await _tunnel_ends((one,)))
     for number, machine in enumerate((one, two)):
         net.member(machine.name, "web", machine, 10 + number)
     tasks = {m.name: task(m.name, net) for m in (one, two)}
@@ -218,7 +218,7 @@ async def test_a_node_without_wireguard_says_what_to_install(lab: Lab) -> None:
     two.kill()
     two.programs = one.programs
     await two.start()
-    net.tunnel_ends = await _ends((one, two))
+    net.tunnel_ends = await _tunnel_ends((one, two))
     await one.call("apply", tables(net), (), by_id(tasks["m1"]))
     await _deploy((two,), (net,), tasks)
     with echo(one, "m1"):

@@ -118,12 +118,12 @@ async def test_a_firewall_that_owns_its_table_is_configured_through_its_command(
 async def test_the_machine_does_not_become_a_router(lab: Lab, before: str) -> None:
     machine = lab.machines[0]
     await machine.call("stop", remove=True)
-    far = lab.directory / "far.net"
-    lab.on_close(lambda: namespaces.drop(far))
-    namespaces.create(far, lambda: _second_lan(machine))
+    distant = lab.directory / "far.net"
+    lab.on_close(lambda: namespaces.drop(distant))
+    namespaces.create(distant, lambda: _second_lan(machine))
     machine.inside(lambda: namespaces.write_sysctls({"net/ipv4/ip_forward": before}))
     lab.in_outside(lambda: _route("10.78.0.0/24", machine.addr))
-    server = namespaces.run_in(far, lambda: Echo("far"))
+    server = namespaces.run_in(distant, lambda: Echo("far"))
     lab.on_close(server.close)
     await machine.call("start")
     await machine.call("apply", {}, (), {})

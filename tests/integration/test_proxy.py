@@ -98,8 +98,8 @@ async def test_the_longest_prefix_of_the_most_exact_host_gets_the_request(rig):
 
 
 async def test_a_rollback_does_not_take_an_address_back(rig):
-    former = service("a", [plain("shop.test")], await rig.app("former"), rolled_back=True)
-    await rig.serve(former, service("b", [plain("shop.test")], await rig.app("owner")))
+    previous = service("a", [plain("shop.test")], await rig.app("former"), rolled_back=True)
+    await rig.serve(previous, service("b", [plain("shop.test")], await rig.app("owner")))
     assert (await rig.seen("shop.test"))["task"] == "owner"
 
 
@@ -324,7 +324,7 @@ async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
     apps = [await rig.app(str(number)) for number in range(6)]
     kept = certificate("kept.test")
     await rig.serve(service("web", [plain("shop.test")], apps[0]))
-    pid, former = rig.pid, None
+    pid, previous = rig.pid, None
     for number, app in enumerate(apps):
         host = f"site{number // 2}.test"
         own = certificate(host)
@@ -335,10 +335,10 @@ async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
             {"shop.test", host},
         )
         assert (await rig.seen(host, trust=own))["task"] == (await rig.seen("shop.test"))["task"] == app.name
-        if former is not None:
+        if previous is not None:
             with pytest.raises(aiohttp.ClientSSLError):
-                await rig.fetch(former.names[0], trust=former)
-        former = own
+                await rig.fetch(previous.names[0], trust=previous)
+        previous = own
     assert rig.pid == pid
 
 

@@ -52,7 +52,7 @@ class Cluster:
     address: str
     stubs: list[grpc.aio.Channel]
     role_manager: RoleManager
-    told: list[bool]
+    sole_manager_reports: list[bool]
     """The role manager's reports on whether the first manager is the only one."""
 
     def stub(self, tls: TLS) -> Stub:
@@ -73,8 +73,8 @@ class Cluster:
 
         return ask
 
-    async def join(self, member: Member, said: list[str] | None = None) -> None:
-        notes = said if said is not None else []
+    async def join(self, member: Member, retry_reasons: list[str] | None = None) -> None:
+        notes = retry_reasons if retry_reasons is not None else []
         key = member.config.directory.parent / f"{member.config.name}.key"
 
         def keep(answer: JoinRaftResponse) -> None:
@@ -111,7 +111,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
     sealer = Sealer(new_key())
     server = grpc.aio.server()
     stubs: list[grpc.aio.Channel] = []
-    tending: asyncio.Task[None] | None = None
+    managing: asyncio.Task[None] | None = None
     try:
         first = await group.first()
         store = group.store(first)
@@ -119,7 +119,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
         cluster = Cluster(group, first, store, sealer, "", stubs, cast("RoleManager", None), [])
 
         async def alone(only: bool) -> None:
-            cluster.told.append(only)
+            cluster.sole_manager_reports.append(only)
 
         membership = Membership(store.client)
         cluster.role_manager = RoleManager(
@@ -131,7 +131,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
             alone=alone,
             period=0.2,
         )
-        tending = asyncio.create_task(cluster.role_manager.run())
+        managing = asyncio.create_task(cluster.role_manager.run())
         add_service(server, "Raft", cluster.role_manager, identify_tls)
         tls = first.tls
         credentials = grpc.ssl_server_credentials([(tls.key, tls.cert)], tls.ca, require_client_auth=True)
@@ -140,10 +140,10 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
         cluster.address = f"127.0.0.1:{port}"
         yield cluster
     finally:
-        if tending is not None:
-            assert not tending.done(), "the leader's care has ended"
-            tending.cancel()
-            await asyncio.gather(tending, return_exceptions=True)
+        if managing is not None:
+            assert not managing.done(), "the leader's care has ended"
+            managing.cancel()
+            await asyncio.gather(managing, return_exceptions=True)
         for stub in stubs:
             await stub.close(None)
         await server.stop(None)
@@ -156,15 +156,15 @@ async def voters(store: EtcdStore) -> list[str]:
 
 
 async def test_three_managers_join_and_share_the_sealing_key(cluster: Cluster) -> None:
-    said: list[str] = []
+    retry_reasons: list[str] = []
     for name in ("m2", "m3"):
         member = await cluster.new()
-        await cluster.join(member, said)
+        await cluster.join(member, retry_reasons)
         key = Sealer.load(member.config.directory.parent / f"{name}.key")
         assert key.open(cluster.sealer.seal(b"secret")) == b"secret"
     assert await voters(cluster.store) == ["m1", "m2", "m3"]
-    assert any("connected for 5 seconds" in text for text in said)
-    assert len(said) == len(set(said))
+    assert any("connected for 5 seconds" in text for text in retry_reasons)
+    assert len(retry_reasons) == len(set(retry_reasons))
     local = cluster.group.store(cluster.group.members[2])
     await local.commit([Put(task("t1"))])
     assert await cluster.store.get("task", "t1") is not None
@@ -176,13 +176,13 @@ async def test_a_sole_manager_is_notified_before_a_second_one_joins(
     """It is notified again if the second manager never arrives, because a sole manager may use a long lease."""
     monkeypatch.setattr(module, "LEARNER_TIME", 1.0)
     async with asyncio.timeout(15):
-        while cluster.told != [True]:  # noqa: ASYNC110
+        while cluster.sole_manager_reports != [True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     member = await cluster.new()
     await cluster.ask(member)("Raft.Join", JoinRaftRequest(peer_url=member.config.peer_url))
-    assert cluster.told == [True, False]
+    assert cluster.sole_manager_reports == [True, False]
     async with asyncio.timeout(15):
-        while cluster.told != [True, False, True]:  # noqa: ASYNC110
+        while cluster.sole_manager_reports != [True, False, True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
 
 
@@ -265,8 +265,8 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     exists."""
     member = await cluster.new()
     await cluster.join(member)
-    former = joining.held(member.config)
-    assert former and joining.begun(member.config) is True
+    previous = joining.held(member.config)
+    assert previous and joining.begun(member.config) is True
     await cluster.role("m2", "worker")
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
@@ -279,7 +279,7 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     await cluster.role("m2", "manager")
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2"]
-    assert joining.held(member.config) not in ("", former)
+    assert joining.held(member.config) not in ("", previous)
     assert joining.begun(member.config)
     assert (member.config.directory / "former" / "member").exists(), "what it had is put aside"
 
@@ -288,12 +288,12 @@ async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster)
     for _ in range(2):
         await cluster.join(await cluster.new())
     member = cluster.group.members[2]
-    former = joining.held(member.config)
+    previous = joining.held(member.config)
     await member.stop()
     shutil.rmtree(member.config.directory)
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2", "m3"]
-    assert joining.held(member.config) != former
+    assert joining.held(member.config) != previous
     assert len(await Membership(cluster.store.client).members()) == 3
 
 

@@ -20,7 +20,15 @@ from node_agent.runtime.processes import start_time
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.specs import DeviceMapping, ResourceRequirements, Resources
 from tests.integration import containers
-from tests.integration.containers import DEADLINE, Make, ended, gone, printed, run, said
+from tests.integration.containers import (
+    DEADLINE,
+    Make,
+    ended,
+    printed,
+    run,
+    wait_for_output,
+    wait_for_process_exit,
+)
 
 pytestmark = pytest.mark.root
 scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
@@ -106,7 +114,7 @@ async def test_signals_reach_init(runtime: Conmon, make: Make, name: str) -> Non
     )
     launch = make("/bin/sh", "-c", script)
     task_id = await run(runtime, launch)
-    await said(runtime, make.paths, task_id, "ready")
+    await wait_for_output(runtime, make.paths, task_id, "ready")
     await runtime.kill(task_id, name)
     expected = {"TERM": 7, "SIGKILL": 137, "2": 8, "RTMIN+3": 9}[name]
     assert (await ended(runtime, task_id)).code == expected
@@ -133,7 +141,7 @@ async def test_killed_monitor_and_live_container(runtime: Conmon, make: Make, pa
     waiting = asyncio.ensure_future(runtime.wait(task_id))
     os.kill(monitor, signal.SIGKILL)
     async with asyncio.timeout(DEADLINE):
-        await gone(monitor)
+        await wait_for_process_exit(monitor)
     assert await runtime.running(task_id)
     assert not waiting.done()
     await runtime.kill(task_id, "KILL")
@@ -196,7 +204,7 @@ async def test_exit_while_the_agent_was_down(runtime: Conmon, make: Make, paths:
     runtime.close()
     (make.rootfs / "tmp/f").write_text("go\n")
     async with asyncio.timeout(DEADLINE):
-        await gone(pid)
+        await wait_for_process_exit(pid)
     after = Conmon(paths)
     try:
         assert not await after.running(launch.task.id)
@@ -216,10 +224,10 @@ async def test_adoption_after_the_monitor_was_killed(
     runtime.close()
     monitor = int((paths.task_run(task_id) / "bundle/conmon.pid").read_text())
     os.kill(monitor, signal.SIGKILL)
-    await gone(monitor)
+    await wait_for_process_exit(monitor)
     if init_too:
         os.kill(pid, signal.SIGKILL)
-        await gone(pid)
+        await wait_for_process_exit(pid)
     after = Conmon(paths)
     try:
         assert await after.running(task_id) != init_too
@@ -260,7 +268,7 @@ async def test_agent_killed_while_it_started_a_container(runtime: Conmon, make: 
             await runtime.create(launch)
             await runtime.start(task_id)
         assert await runtime.running(task_id)
-        await said(runtime, paths, task_id, "once")
+        await wait_for_output(runtime, paths, task_id, "once")
         assert await printed(paths, task_id) == "once\n"
         await runtime.delete(task_id)
 
@@ -349,7 +357,7 @@ async def test_delete_leaves_nothing(runtime: Conmon, make: Make, paths: Paths) 
 async def test_deleting_a_host_pid_container_kills_its_children(runtime: Conmon, make: Make) -> None:
     launch = make("/bin/sh", "-c", "setsid sleep 1000 & echo ready; wait", pids_mode="host")
     task_id = await run(runtime, launch)
-    await said(runtime, make.paths, task_id, "ready")
+    await wait_for_output(runtime, make.paths, task_id, "ready")
     path = f"{make.paths.cgroup_parent}/{task_id}"
     pids = cgroups.processes(runtime.layout, path)
     assert len(pids) >= 2

@@ -171,7 +171,7 @@ def inside(runtime: Conmon, make: Make, task_id: str) -> Sequence[int]:
 async def only_init(runtime: Conmon, make: Make, task_id: str, before: Sequence[int]) -> None:
     async with asyncio.timeout(DEADLINE):
         for pid in set(inside(runtime, make, task_id)) - set(before):
-            await containers.gone(pid)
+            await containers.wait_for_process_exit(pid)
     assert list(inside(runtime, make, task_id)) == list(before)
 
 
@@ -201,8 +201,8 @@ async def test_cancelling_kills_all_of_its_processes(runtime: Conmon, make: Make
 @pytest.mark.parametrize("held_up", [0.0, 0.15])
 async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatch, held_up: float) -> None:
     """This also holds if the agent is delayed between listing the runtime's children and signalling them."""
-    look = execs.Exec._leaders
-    monkeypatch.setattr(execs.Exec, "_leaders", lambda self: (look(self), time.sleep(held_up))[0])
+    original = execs.Exec._leaders
+    monkeypatch.setattr(execs.Exec, "_leaders", lambda self: (original(self), time.sleep(held_up))[0])
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
     for step in range(10):

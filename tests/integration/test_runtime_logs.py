@@ -91,7 +91,7 @@ async def test_rotation_keeps_no_more_files_than_asked_for(runtime: Conmon, make
     pipe = os.open(make.rootfs / "tmp/go", os.O_WRONLY)
     for number in range(6):
         os.write(pipe, f"{number}\n".encode())
-        await containers.said(runtime, make.paths, task_id, f"done {number}")
+        await containers.wait_for_output(runtime, make.paths, task_id, f"done {number}")
         assert logs.rotate(task_id, Limits(100, 3))
         async with asyncio.timeout(DEADLINE):
             while not make.paths.log(task_id).exists():
@@ -109,7 +109,7 @@ async def test_interrupted_rotation_is_repaired(runtime: Conmon, make: Make) -> 
     """The agent was killed after it renamed the log, but before it told conmon to reopen it."""
     os.mkfifo(make.rootfs / "tmp/go")
     task_id = await run(runtime, make("/bin/sh", "-c", "echo one; read x < /tmp/go; echo two"))
-    await containers.said(runtime, make.paths, task_id, "one")
+    await containers.wait_for_output(runtime, make.paths, task_id, "one")
     log = make.paths.log(task_id)
     log.rename(log.with_name("log.1"))
     Logs(make.paths).rotate(task_id, Limits(1000, 3))

@@ -500,8 +500,8 @@ def test_a_container_gets_the_socket_of_the_next_manager(tmp_path: Path) -> None
     script = (
         f"mount --bind {own} {inside} && mount -o remount,bind,ro {inside} && echo ready && exec sleep 60"
     )
-    with socket.socket(socket.AF_UNIX) as former, socket.socket(socket.AF_UNIX) as present:
-        former.bind(str(own))
+    with socket.socket(socket.AF_UNIX) as old, socket.socket(socket.AF_UNIX) as new:
+        old.bind(str(own))
         container = subprocess.Popen(
             ["unshare", "--mount", "--propagation", "private", "sh", "-c", script], stdout=subprocess.PIPE
         )
@@ -509,8 +509,8 @@ def test_a_container_gets_the_socket_of_the_next_manager(tmp_path: Path) -> None
             assert container.stdout is not None
             assert container.stdout.readline() == b"ready\n"
             own.unlink()
-            present.bind(str(own))
-            present.listen()
+            new.bind(str(own))
+            new.listen()
             mount = Mount(type="bind", source="/run/docker.sock", target=str(inside), read_only=True)
             wanted = replace(
                 task(mounts=(mount,)), status=TaskStatus(state=TaskState.RUNNING, pid=container.pid)
@@ -539,8 +539,8 @@ def test_a_container_gets_the_socket_of_the_next_manager(tmp_path: Path) -> None
 
 
 async def test_tmpfs_options(storage: Storage, lower: Path) -> None:
-    said = replace(tmpfs_mount("/x:size=4k,mode=700,exec,uid=5"), read_only=True)
-    _, made = await prepare(storage, lower, task(mounts=(said,)))
+    mount = replace(tmpfs_mount("/x:size=4k,mode=700,exec,uid=5"), read_only=True)
+    _, made = await prepare(storage, lower, task(mounts=(mount,)))
     assert made["/x"].options == (
         *("nosuid", "nodev", "noexec", "mode=700", "size=4096"),
         *("exec", "uid=5", "ro"),

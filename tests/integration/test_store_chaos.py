@@ -19,7 +19,7 @@ from manager.store import Batch, Deposed, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task
-from tests.etcd_rig import Group, Member, new_root, three
+from tests.etcd_rig import Group, Member, new_root, three_members
 from tests.store_contract import task
 
 pytestmark = pytest.mark.root
@@ -47,7 +47,7 @@ class Record:
     counted: int = 0
     """Acknowledged increments of the shared counter."""
     doubted: int = 0
-    reigns: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
+    terms: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
     """(candidate, create revision of its key) for each term of leadership."""
 
 
@@ -76,7 +76,7 @@ async def count(store: EtcdStore, record: Record) -> None:
     name = f"candidate{id(store)}"
     while True:
         async with store.campaign(name) as leadership:
-            record.reigns.append((name, leadership.fence.create_revision))
+            record.terms.append((name, leadership.fence.create_revision))
             lost = asyncio.create_task(leadership.lost())
             try:
                 while not lost.done():
@@ -143,7 +143,7 @@ async def settled(store: EtcdStore) -> int:
 @pytest.mark.parametrize("seed", [1, 2])
 async def test_nothing_is_lost_and_nothing_seen_twice(group: Group, seed: int) -> None:
     print(f"seed {seed}")
-    members = await three(group)
+    members = await three_members(group)
     stores = [group.store(m, *(o for o in members if o is not m)) for m in members]
     start = await stores[0].commit([Put(task("counter"))])
     record = Record()
@@ -190,5 +190,5 @@ async def check(store: EtcdStore, record: Record) -> None:
         e.obj.slot for b in record.batches for e in b.events if isinstance(e.obj, Task) and e.id == "counter"
     ]
     assert steps == list(range(1, counter.slot + 1)), "an increment was lost or done twice"
-    created = [revision for _, revision in record.reigns]
+    created = [revision for _, revision in record.terms]
     assert created == sorted(created)

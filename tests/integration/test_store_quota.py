@@ -57,7 +57,7 @@ async def test_a_full_store_makes_room_by_itself(member: Member) -> None:
         assert "has reached its disk quota and takes no writes: the managers free space" in refused
         membership = Membership(store.client)
         assert list((await membership.alarms()).values()) == ["NOSPACE"]
-        upkeep = asyncio.create_task(
+        maintenance = asyncio.create_task(
             membership.keep_store_under_quota(member.config.local_endpoint, period=0.2)
         )
         try:
@@ -65,9 +65,9 @@ async def test_a_full_store_makes_room_by_itself(member: Member) -> None:
                 while await overwrite(store, 1):  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
         finally:
-            upkeep.cancel()
+            maintenance.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await upkeep
+                await maintenance
         assert await membership.alarms() == {}
         assert await overwrite(store, 20) == "", "there is room for more than one write"
         assert await store.get("config", "kept") is not None

@@ -18,7 +18,7 @@ from node_agent.volumes.backup import BackupJob, VolumeBackups
 from node_agent.volumes.restic import Repository, run_restic
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.status.backups import choose_group
-from tests.integration.test_volume_copy import _fill, _seen
+from tests.integration.test_volume_copy import _describe_tree, _fill
 
 pytestmark = [
     pytest.mark.root,
@@ -47,7 +47,7 @@ async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     @asynccontextmanager
     async def still() -> AsyncGenerator[None]:
         (data / "last").write_text(f"before {len(seen)}")
-        seen.append(_seen(data))
+        seen.append(_describe_tree(data))
         yield
         (data / "last").write_text("written after it")
 
@@ -55,7 +55,7 @@ async def test_a_backup_restores_the_saved_data(tmp_path: Path) -> None:
     assert await _save(backups, repository, data, still, {"last": "2"}) != first
     for snapshot, then in ((first, seen[0]), ("latest", seen[1])):
         await backups.load(repository, snapshot, tmp_path / "back")
-        assert _seen(tmp_path / "back") == then
+        assert _describe_tree(tmp_path / "back") == then
     for volume, snapshot in (("another", first), ("data", "--help")):
         with pytest.raises(NotFound, match="no backups match the id"):
             await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")

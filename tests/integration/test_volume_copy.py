@@ -69,7 +69,7 @@ def _change(root: bytes) -> None:
     _write(root + b"/ late/ x/\ty")
 
 
-def _seen(root: Path) -> dict[bytes, object]:
+def _describe_tree(root: Path) -> dict[bytes, object]:
     """Return all content and metadata of a directory and the files below it."""
     found: dict[bytes, object] = {}
     top = os.fsencode(root)
@@ -97,13 +97,13 @@ async def test_a_copy_in_passes_equals_the_volume(tmp_path: Path) -> None:
     _fill(os.fsencode(here))
     sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
     await receiver.receive(sender.send("1"), whole=True)
-    assert _seen(there) == _seen(here)
+    assert _describe_tree(there) == _describe_tree(here)
     assert await digest(there) == await digest(here)
 
     _change(os.fsencode(here))
     assert await digest(there) != await digest(here)
     await receiver.receive(sender.send("2", "1"), whole=False)
-    assert _seen(there) == _seen(here)
+    assert _describe_tree(there) == _describe_tree(here)
     assert await digest(there) == await digest(here)
 
 
@@ -120,15 +120,15 @@ async def test_a_point_in_time_copy(tmp_path: Path) -> None:
     @asynccontextmanager
     async def still() -> AsyncGenerator[None]:
         yield
-        seen.append(_seen(here))
+        seen.append(_describe_tree(here))
         (here / "short" / "later").write_text("x")
         (here / "-dash").write_text("changed")
 
     await receiver.receive(sender.send("2", "1", still), whole=False)
-    assert _seen(there) == seen[0]
+    assert _describe_tree(there) == seen[0]
     assert await digest(there, links=False) == await digest_of_list(sender.list_of("2"))
     await receiver.receive(sender.send("3", "2"), whole=False)
-    assert _seen(there) == _seen(here)
+    assert _describe_tree(there) == _describe_tree(here)
     assert await digest(there, links=False) == await digest(here, links=False)
     assert not (tmp_path / "sent" / "still.tar").exists()
 
@@ -146,7 +146,7 @@ async def test_a_file_that_exists_only_between_two_listings_does_not_stay_in_the
         await receiver.prepare(whole=True)
         await receiver.extract(archive)
     await receiver.receive(sender.send("2", "1"), whole=False)
-    assert _seen(there) == _seen(here)
+    assert _describe_tree(there) == _describe_tree(here)
 
 
 async def test_changes_during_the_copy_arrive_with_the_next_pass(tmp_path: Path) -> None:
@@ -184,10 +184,10 @@ async def test_changes_during_the_copy_arrive_with_the_next_pass(tmp_path: Path)
         over.set()
         others.join()
     await receiver.receive(sender.send("20", "19"), whole=False)
-    assert _seen(there) == _seen(here)
+    assert _describe_tree(there) == _describe_tree(here)
 
 
-IN_PIECES = """
+WRITE_FRAGMENTED = """
 mount -o loop "$1" "$2"
 mkdir "$2/data"
 fallocate -l 20M "$2/data/bad"
@@ -211,7 +211,7 @@ def damaged(tmp_path: Path) -> Iterator[Path]:
     call("mkfs.ext4", "-q", "-b", "1024", str(disk))
     # Mount in a private namespace. Otherwise a mount namespace that another test creates meanwhile would keep the disk
     # mounted.
-    call("unshare", "--mount", "sh", "-ec", IN_PIECES, "sh", str(disk), str(here))
+    call("unshare", "--mount", "sh", "-ec", WRITE_FRAGMENTED, "sh", str(disk), str(here))
     interior = call("debugfs", "-R", "dump_extents -n /data/bad", str(disk)).splitlines()
     with disk.open("r+b") as file:
         file.seek(int(interior[-1].split()[-2]) * 1024)

@@ -21,7 +21,7 @@ from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid
-from tests.integration.test_volume_copy import CAPABILITY, _change, _fill, _seen
+from tests.integration.test_volume_copy import CAPABILITY, _change, _describe_tree, _fill
 from tests.integration.test_volume_swap import Worker
 
 pytestmark = pytest.mark.root
@@ -77,7 +77,7 @@ def content(root: Path) -> object:
         name: (status[:3], times, *rest)
         if stat.S_ISDIR(status[0])
         else (status, times if isinstance(times, int) else times[:2], *rest)
-        for name, (status, times, *rest) in _seen(root).items()
+        for name, (status, times, *rest) in _describe_tree(root).items()
     }
     return seen, {path.name: path.read_bytes() for path in root.rglob("*.db") if path.is_file()}
 
@@ -265,7 +265,7 @@ async def test_a_group_is_frozen_once_and_replaced_together(tmp_path: Path) -> N
     first, second = b"1" * MIB, b"1" * (MIB - 1) + b"2"
     home.write(first)
     await home.send_to(other, "1")
-    assert home.worker.said == ["checkpoint in db", "freeze db", "let go db"]
+    assert home.worker.calls == ["checkpoint in db", "freeze db", "let go db"]
     await other.moves.settle_group(LABELS, 1.0)
     home.write(second)
     await home.send_to(other, "2", "1")
@@ -322,6 +322,6 @@ async def test_freezes_of_one_container_take_turns(tmp_path: Path) -> None:
             await asyncio.sleep(0.01)
 
     await asyncio.gather(freeze("copy"), freeze("backup"))
-    assert worker.said == [
-        said for name in ("copy", "backup") for said in (f"{name} in db", "freeze db", "let go db")
+    assert worker.calls == [
+        step for name in ("copy", "backup") for step in (f"{name} in db", "freeze db", "let go db")
     ]

@@ -59,9 +59,9 @@ async def test_a_replica_replaces_only_another_replica(tmp_path: Path) -> None:
     home.write("first")
     assert await _copied(home, other, "1") == ""
     home.write("second, longer")
-    with other.file().open() as former:
+    with other.file().open() as previous:
         assert await _copied(home, other, "2", "1") == ""
-        assert former.read() == "first", "a pass that comes in changes no file of the copy before it"
+        assert previous.read() == "first", "a pass that comes in changes no file of the copy before it"
     assert other.file().read_text() == "second, longer"
     assert other.volumes() == ["data"]
 
@@ -144,21 +144,21 @@ def test_memory_use_does_not_grow_with_the_number_of_files(tmp_path: Path) -> No
 
 class Worker:
     def __init__(self) -> None:
-        self.said: list[str] = []
+        self.calls: list[str] = []
         self.run_watchers = set()
 
     async def pause(self, task_id: str, paused: bool) -> None:
         if task_id == "gone":
             raise NotFound(task_id)
-        self.said.append(f"{'freeze' if paused else 'let go'} {task_id}")
+        self.calls.append(f"{'freeze' if paused else 'let go'} {task_id}")
 
     async def thaw(self, task_id: str) -> None:
-        self.said.append(f"thaw {task_id}")
+        self.calls.append(f"thaw {task_id}")
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
         if task_id == "gone":
             raise NotFound(task_id)
-        self.said.append(f"{hook.command[0]} in {task_id}")
+        self.calls.append(f"{hook.command[0]} in {task_id}")
         return "task: before exited 1" if hook.command[0] == "false" else ""
 
     def run_of(self, container: str) -> str:
@@ -170,22 +170,22 @@ async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) ->
     worker = Worker()
     freezer = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
     async with freezer.hold({"data": FreezeHooks(before=["lock"], after=["unlock"])}):
-        worker.said.append("now")
+        worker.calls.append("now")
         copy = next((tmp_path / "still").iterdir()).read_text()
-    said = ["lock in a", "freeze a", "freeze b", "now", "let go a", "let go b", "unlock in a"]
-    assert worker.said == said
+    steps = ["lock in a", "freeze a", "freeze b", "now", "let go a", "let go b", "unlock in a"]
+    assert worker.calls == steps
     assert not list((tmp_path / "still").iterdir())
 
-    worker.said.clear()
+    worker.calls.clear()
     with pytest.raises(Invalid, match="before exited 1"):
         async with freezer.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
             raise AssertionError("nobody stands still")
-    assert worker.said == ["false in a"]
+    assert worker.calls == ["false in a"]
 
     (tmp_path / "still" / "data.json").write_text(copy)  # the agent died during the freeze
-    worker.said.clear()
+    worker.calls.clear()
     await freezer.recover()
-    assert worker.said == ["thaw a", "thaw b"]
+    assert worker.calls == ["thaw a", "thaw b"]
     assert not list((tmp_path / "still").iterdir())
 
 
@@ -202,7 +202,7 @@ async def test_frozen_containers_resume_when_the_copy_is_cancelled(tmp_path: Pat
             {"data": FreezeHooks()}
         ):
             raise AssertionError("it was broken off")
-    assert worker.said == ["freeze a", "let go a"]
+    assert worker.calls == ["freeze a", "let go a"]
 
 
 async def test_data_from_a_failed_pass_never_replaces_the_volume(tmp_path: Path) -> None:

@@ -73,7 +73,7 @@ class Agent:
         self.paths: Paths = replace(lab.paths, cgroup_parent=f"/{lab.directory.name}")
         self.images = images
         self.reports: dict[str, TaskStatus] = {}
-        self._news = asyncio.Event()
+        self._changed = asyncio.Event()
         self.network = self._network()
 
     def _network(self) -> NetworkManager:
@@ -83,7 +83,7 @@ class Agent:
 
     def _report(self, update: TaskStatusUpdate) -> None:
         self.reports[update.task_id] = update.status
-        self._news.set()
+        self._changed.set()
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[Worker]:
@@ -113,11 +113,11 @@ class Agent:
                 status = self.reports.get(task_id)
                 if status is not None and status.state > state:
                     pytest.fail(f"{task_id} is {status}")
-                self._news.clear()
-                await self._news.wait()
+                self._changed.clear()
+                await self._changed.wait()
         return self.reports[task_id]
 
-    async def says(self, task_id: str, word: str) -> None:
+    async def wait_for_output(self, task_id: str, word: str) -> None:
         """Wait until the container has printed a word."""
         lines = Logs(self.paths).read(task_id, Wanted(follow=True))
         async with asyncio.timeout(DEADLINE):
@@ -214,7 +214,7 @@ async def test_stop_signals_and_hooks(agent: Agent) -> None:
         await worker.apply(full(polite, deaf))
         await agent.reaches("t1", S.RUNNING)
         await agent.reaches("t2", S.RUNNING)
-        await agent.says("t1", "up")
+        await agent.wait_for_output("t1", "up")
         await worker.apply(full(*(replace(each, desired_state=S.SHUTDOWN) for each in (polite, deaf))))
         assert (await agent.reaches("t1", S.SHUTDOWN)).exit_code == 0
         assert "got it" in await agent.logged("t1")
@@ -308,7 +308,7 @@ async def test_adoption_without_a_restart(agent: Agent) -> None:
     async with agent.running() as worker:
         await worker.apply(full(*tasks))
         pids = [(await agent.reaches(each.id, S.RUNNING)).pid for each in tasks]
-        await agent.says("t3", "up")
+        await agent.wait_for_output("t3", "up")
     os.kill(pids[2], signal.SIGTERM)
     async with agent.running() as worker:
         assert (await agent.reaches("t3", S.FAILED)).exit_code == 7

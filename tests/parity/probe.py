@@ -15,7 +15,7 @@ from pathlib import Path
 
 CALLS = 470
 FAMILIES = 46
-PATIENCE = 0.3
+BLOCKING_TIMEOUT = 0.3
 """A system call that has not returned after this many seconds is blocking, and therefore allowed."""
 PATHS = (
     "/proc/acpi",
@@ -54,22 +54,22 @@ def attempt(number: int, *arguments: int) -> str:
         os.write(writer, b"ok" if result != -1 else str(ctypes.get_errno()).encode())
         os._exit(0)
     os.close(writer)
-    there, _, _ = select.select([reader], [], [], PATIENCE)
-    said = os.read(reader, 16).decode() if there else "waits"
+    there, _, _ = select.select([reader], [], [], BLOCKING_TIMEOUT)
+    outcome = os.read(reader, 16).decode() if there else "waits"
     os.close(reader)
     os.kill(child, signal.SIGKILL)
     os.waitpid(child, 0)
-    return said or "ends"
+    return outcome or "ends"
 
 
-def refused(said: str) -> bool:
-    return said in ("1", "38")
+def refused(outcome: str) -> bool:
+    return outcome in ("1", "38")
 
 
 def calls() -> dict[str, str]:
     """Return the numbers of the system calls that are denied or do not exist."""
     tried = {str(number): attempt(number, *[-1] * 6) for number in range(CALLS)}
-    return {number: said for number, said in tried.items() if refused(said)}
+    return {number: outcome for number, outcome in tried.items() if refused(outcome)}
 
 
 def families() -> list[int]:
@@ -99,13 +99,13 @@ def mounts() -> dict[str, str]:
         head, _, tail = line.partition(" - ")
         place, options = head.split(" ")[4:6]
         kind, _, more = tail.split(" ", 2)
-        told = {
+        described = {
             o
             for o in more.split(",")
             if "=" not in o or o.partition("=")[0] in ("mode", "size", "gid", "ptmxmode")
         }
         bound = kind in ("ext4", "xfs", "btrfs", "overlay") or place.startswith("/etc/")
-        found[place] = "bind " + options if bound else f"{kind} {options} {','.join(sorted(told))}"
+        found[place] = "bind " + options if bound else f"{kind} {options} {','.join(sorted(described))}"
     return found
 
 

@@ -175,8 +175,8 @@ def _change_service(h: History, which: int, detail: int) -> Changes:
         return [(replace(found, pending_delete=True), True)]
     spec: ServiceSpec = replace(found.spec, endpoint=EndpointSpec(ports=PORTS[detail % len(PORTS)]))
     if detail % 2:
-        wishes = (NetworkAttachmentSpec(target="wide", aliases=("alias",)),)
-        spec = replace(spec, task=replace(spec.task, networks=wishes))
+        attachments = (NetworkAttachmentSpec(target="wide", aliases=("alias",)),)
+        spec = replace(spec, task=replace(spec.task, networks=attachments))
     return [(replace(found, spec=spec, spec_version=found.spec_version + 1), True)]
 
 

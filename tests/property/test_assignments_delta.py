@@ -92,17 +92,17 @@ def table_for_agent(table: NetworkTable) -> NetworkTable:
     return replace(table, network=replace(table.network, meta=Meta()))
 
 
-def what_a_node_may_see(view: View, node_id: str, told: Assignments) -> None:
+def check_node_visibility(view: View, node_id: str, assignments: Assignments) -> None:
     """Check that a node gets only its own tasks, and only the objects that its live tasks refer to."""
-    assert {task.node_id for task in told.tasks} <= {node_id}
-    assert all(task.status.state >= TaskState.ASSIGNED for task in told.tasks)
-    live = [task for task in told.tasks if not terminal(task.status.state)]
-    assert bool(told.secrets) == any(task.spec.container.secrets for task in live)
-    assert bool(told.configs) == any(task.spec.container.configs for task in live)
+    assert {task.node_id for task in assignments.tasks} <= {node_id}
+    assert all(task.status.state >= TaskState.ASSIGNED for task in assignments.tasks)
+    live = [task for task in assignments.tasks if not terminal(task.status.state)]
+    assert bool(assignments.secrets) == any(task.spec.container.secrets for task in live)
+    assert bool(assignments.configs) == any(task.spec.container.configs for task in live)
     mine = {a.network_id for task in live for a in task.networks}
-    ingress = {"ingress"} if told.ingress else set[str]()
-    assert {table.network.id for table in told.networks} == mine | ingress
-    for table in told.networks:
+    ingress = {"ingress"} if assignments.ingress else set[str]()
+    assert {table.network.id for table in assignments.networks} == mine | ingress
+    for table in assignments.networks:
         members = {member.address for member in table.members}
         assert len(members) == len(table.members)
         for member in table.members:
@@ -135,9 +135,9 @@ def test_deltas_add_up(steps: list[Step], pace: int) -> None:
         for node in sorted(view.nodes(), key=lambda n: n.id):
             if node.id not in agents:
                 agents[node.id] = Agent(tracker.open(view, node.id))
-            told = assignments_for(view, node.id)
-            assert agents[node.id].holds() == Agent(told).holds()
-            what_a_node_may_see(view, node.id, told)
+            assignments = assignments_for(view, node.id)
+            assert agents[node.id].holds() == Agent(assignments).holds()
+            check_node_visibility(view, node.id, assignments)
 
 
 @MODEST

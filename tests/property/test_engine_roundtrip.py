@@ -149,8 +149,8 @@ container = st.builds(
 )
 
 
-def _target(wish: NetworkAttachmentSpec) -> str:
-    return wish.target
+def _target(attachment: NetworkAttachmentSpec) -> str:
+    return attachment.target
 
 
 amounts = st.builds(Resources, nano_cpus=count, memory=count)

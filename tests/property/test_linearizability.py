@@ -160,11 +160,11 @@ def test_a_verdict_describes_the_violation() -> None:
         Operation("w", Create("a"), "done", 0.0, 1.0),
         Operation("r", Read(), None, 2.0, 3.0),
     ]
-    told = str(check(history, OBJECT))
-    assert "not linearizable" in told
-    assert "create a -> done" in told
-    assert "then the state is a, and none of these can come next" in told
-    assert "read -> None" in told
+    verdict = str(check(history, OBJECT))
+    assert "not linearizable" in verdict
+    assert "create a -> done" in verdict
+    assert "then the state is a, and none of these can come next" in verdict
+    assert "read -> None" in verdict
 
 
 def test_an_object_can_be_deleted_and_recreated_after_it_was_read() -> None:

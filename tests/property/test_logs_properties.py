@@ -40,11 +40,11 @@ def forward(files: Sequence[int], index: int, offset: int) -> list[bytes]:
 def test_backward_is_forward_reversed(lines: list[bytes], torn: bytes, chunk: int) -> None:
     content = b"".join(text + b"\n" for text in lines)
     descriptor = opened(content + torn)
-    former, log_files._CHUNK = log_files._CHUNK, chunk  # type: ignore[reportPrivateUsage]
+    previous, log_files._CHUNK = log_files._CHUNK, chunk  # type: ignore[reportPrivateUsage]
     try:
         found = list(lines_backward(descriptor, len(content + torn)))
     finally:
-        log_files._CHUNK = former  # type: ignore[reportPrivateUsage]
+        log_files._CHUNK = previous  # type: ignore[reportPrivateUsage]
         os.close(descriptor)
     assert [text for _, text in reversed(found)] == lines
     assert all((content + torn)[offset:].startswith(text + b"\n") for offset, text in found)

@@ -81,7 +81,7 @@ def placed_tasks_are_complete(view: View) -> None:
     for task in view.tasks():
         if task.status.state < TaskState.PENDING:
             continue
-        expected = [wish.target for wish in task.spec.networks]
+        expected = [requested.target for requested in task.spec.networks]
         if any(port.publish_mode == "ingress" for port in task.endpoint.ports):
             expected.append("ingress")
         assert [a.network_id for a in task.networks] == expected
@@ -140,10 +140,10 @@ def test_caches_equal_freshly_computed_ones(steps: list[Step]) -> None:
     assert isinstance(allocator, Allocator)
     assert isinstance(scheduler, Scheduler)
     usage, ledger = Usage(), Ledger()
-    for kept, made_anew in ((scheduler.usage, usage), (allocator.ledger, ledger)):
+    for kept, rebuilt in ((scheduler.usage, usage), (allocator.ledger, ledger)):
         kept.sync(view)
-        made_anew.sync(view)
-        assert kept.snapshot() == made_anew.snapshot()
+        rebuilt.sync(view)
+        assert kept.snapshot() == rebuilt.snapshot()
 
 
 @MODEST

@@ -9,7 +9,7 @@ import time
 from tests.sim.history import STEPS_PER_HISTORY, play
 from tests.sim.pool import Pool
 
-MILESTONE = 500
+PROGRESS_INTERVAL = 500
 """The number of histories between two progress reports in a long run."""
 
 
@@ -24,24 +24,28 @@ def main() -> int:
     options = parser.parse_args()
     if options.seed is not None:
         outcome = play(options.seed, options.steps)
-        print(outcome.story() if outcome.error else "\n".join(outcome.log))
+        print(outcome.failure_report() if outcome.error else "\n".join(outcome.log))
         print(f"{outcome.commits} commits in {outcome.seconds:.0f} virtual seconds")
         return 1 if outcome.error else 0
-    return _many(options)
+    return _run_many(options)
 
 
-def _many(options: argparse.Namespace) -> int:
+def _run_many(options: argparse.Namespace) -> int:
     seeds = range(options.first, options.first + options.seeds)
     started, commits, failed = time.perf_counter(), 0, 0
     with Pool(options.jobs) as pool:
         for played, outcome in enumerate(pool.play(seeds, options.steps), 1):
             commits += outcome.commits
-            if played % MILESTONE == 0:
+            if played % PROGRESS_INTERVAL == 0:
                 print(f"{played} of {len(seeds)} played, {failed} failed", file=sys.stderr, flush=True)
             if outcome.error is None:
                 continue
             failed += 1
-            print(outcome.story() if not options.keep_going else f"seed {outcome.seed}: {outcome.error}")
+            print(
+                outcome.failure_report()
+                if not options.keep_going
+                else f"seed {outcome.seed}: {outcome.error}"
+            )
             if not options.keep_going:
                 return 1
     seconds = time.perf_counter() - started

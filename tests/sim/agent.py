@@ -47,7 +47,7 @@ T = TypeVar("T")
 RPC_TIMEOUT = 5.0
 
 
-async def end(tasks: Sequence[asyncio.Task[None]]) -> None:
+async def cancel_all(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Cancel the tasks and wait until they have ended, ignoring their results."""
     for task in tasks:
         task.cancel()
@@ -68,14 +68,14 @@ class NetworkQuality:
 
 
 @dataclass(slots=True)
-class Held:
+class LocalTask:
     """A task on its node."""
 
     task: Task
     status: TaskStatus
     container: Literal["absent", "started", "ended"] = "absent"
     prepared: bool = False
-    news: asyncio.Event = field(default_factory=asyncio.Event)
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
     supervisor: asyncio.Task[None] | None = None
     dies_at: float | None = None
     exit_code: int = 0
@@ -92,7 +92,7 @@ class Agent:
         serves: Callable[[Dispatcher], bool],
         clock: Clock,
         rng: random.Random,
-        weather: NetworkQuality,
+        network: NetworkQuality,
         fail: Callable[[BaseException], None],
     ) -> None:
         self.node_id = node_id
@@ -101,13 +101,13 @@ class Agent:
         self._serves = serves
         self._clock = clock
         self._rng = rng
-        self._weather = weather
+        self._network = network
         self._fail = fail
         self.started: Callable[[Task, str], None] = lambda task, node_id: None
         """Called for each container that starts."""
-        self.cut = False
+        self.partitioned = False
         """Whether no message gets through (a partition, or an agent that hangs)."""
-        self.held: dict[str, Held] = {}
+        self.tasks_by_id: dict[str, LocalTask] = {}
         self.tables = Tables()
         self._outbox = Outbox()
         self._session: asyncio.Task[None] | None = None
@@ -140,20 +140,20 @@ class Agent:
         if self._session is not None:
             self._session.cancel()
             self._session = None
-        for held in self.held.values():
-            if held.supervisor is not None:
-                held.supervisor.cancel()
-        self.held.clear()
+        for local in self.tasks_by_id.values():
+            if local.supervisor is not None:
+                local.supervisor.cancel()
+        self.tasks_by_id.clear()
 
     def running(self) -> list[Task]:
         """Tasks whose container runs."""
-        return [held.task for held in self.held.values() if held.container == "started"]
+        return [local.task for local in self.tasks_by_id.values() if local.container == "started"]
 
     def kill_container(self, task_id: str) -> None:
-        held = self.held.get(task_id)
-        if held is not None and held.container == "started":
-            held.dies_at, held.exit_code = self._clock.now(), 137
-            held.news.set()
+        local = self.tasks_by_id.get(task_id)
+        if local is not None and local.container == "started":
+            local.dies_at, local.exit_code = self._clock.now(), 137
+            local.changed.set()
 
     # ------------------------------------------------------------------------------------ the session
 
@@ -174,12 +174,12 @@ class Agent:
             running_tasks=tuple(t.id for t in self.running() if t.desired_state < TaskState.SHUTDOWN),
         )
         messages = dispatcher.session(request, peer)
-        first = await self._travel(dispatcher, lambda: anext(messages))
-        for held in self.held.values():
-            self._outbox.put(TaskStatusUpdate(task_id=held.task.id, status=held.status))
+        first = await self._send(dispatcher, lambda: anext(messages))
+        for local in self.tasks_by_id.values():
+            self._outbox.put(TaskStatusUpdate(task_id=local.task.id, status=local.status))
         parts = [
             self._watch(messages),
-            self._beat(dispatcher, first.session_id, peer, first.heartbeat_period),
+            self._send_heartbeats(dispatcher, first.session_id, peer, first.heartbeat_period),
             self._assignments(dispatcher, first.session_id, peer),
             self._report(dispatcher, first.session_id, peer),
         ]
@@ -187,33 +187,33 @@ class Agent:
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            await end(tasks)
+            await cancel_all(tasks)
 
-    async def _travel(
+    async def _send(
         self, dispatcher: Dispatcher, call: Callable[[], Awaitable[T]], duplicate: bool = False
     ) -> T:
         """Send one request over the simulated network. It may be delayed, duplicated, or lost before or after it is
         processed."""
-        await asyncio.sleep(self._rng.uniform(0.0, self._weather.delay))
+        await asyncio.sleep(self._rng.uniform(0.0, self._network.delay))
         if not self._serves(dispatcher):
             raise NotFound("this manager does not lead any more")
-        if self.cut:
+        if self.partitioned:
             await asyncio.sleep(RPC_TIMEOUT)
             raise Unavailable("no answer")
-        lost = self._rng.random() < self._weather.lose
+        lost = self._rng.random() < self._network.lose
         if lost and self._rng.random() < 0.5:
             await asyncio.sleep(RPC_TIMEOUT)
             raise Unavailable("no answer")
         async with asyncio.timeout(RPC_TIMEOUT):
             answer = await call()
-            if duplicate and self._rng.random() < self._weather.duplicate:
-                self._spawn(self._again(dispatcher, call))
-        await asyncio.sleep(self._rng.uniform(0.0, self._weather.delay))
-        if lost or self.cut:
+            if duplicate and self._rng.random() < self._network.duplicate:
+                self._spawn(self._send_duplicate(dispatcher, call))
+        await asyncio.sleep(self._rng.uniform(0.0, self._network.delay))
+        if lost or self.partitioned:
             raise Unavailable("no answer")
         return answer
 
-    async def _again(self, dispatcher: Dispatcher, call: Callable[[], Awaitable[object]]) -> None:
+    async def _send_duplicate(self, dispatcher: Dispatcher, call: Callable[[], Awaitable[object]]) -> None:
         """Deliver a duplicate of a message, after others that were sent later."""
         await asyncio.sleep(self._rng.uniform(0.0, 10.0))
         if self._serves(dispatcher):
@@ -225,13 +225,13 @@ class Agent:
         async for _ in messages:
             pass
 
-    async def _beat(self, dispatcher: Dispatcher, session: str, peer: Peer, period: float) -> None:
+    async def _send_heartbeats(self, dispatcher: Dispatcher, session: str, peer: Peer, period: float) -> None:
         failures = 0
         while True:
             await asyncio.sleep(period * self._rng.uniform(0.9, 1.0))
             request = HeartbeatRequest(session_id=session)
             try:
-                await self._travel(dispatcher, lambda request=request: dispatcher.heartbeat(request, peer))
+                await self._send(dispatcher, lambda request=request: dispatcher.heartbeat(request, peer))
                 failures = 0
             except (Unavailable, TimeoutError):
                 failures += 1
@@ -242,8 +242,8 @@ class Agent:
         stream = dispatcher.watch_assignments(AssignmentsRequest(session_id=session), peer)
         expected = 0
         async for message in stream:
-            await asyncio.sleep(self._rng.uniform(0.0, self._weather.delay))
-            if self.cut or message.sequence != expected:
+            await asyncio.sleep(self._rng.uniform(0.0, self._network.delay))
+            if self.partitioned or message.sequence != expected:
                 raise Unavailable("the stream broke")
             expected += 1
             self.apply(message)
@@ -253,7 +253,7 @@ class Agent:
             batch = await self._outbox.batch()
             request = UpdateStatusRequest(session_id=session, updates=batch)
             try:
-                await self._travel(
+                await self._send(
                     dispatcher,
                     lambda request=request: dispatcher.update_status(request, peer),
                     duplicate=True,
@@ -267,110 +267,112 @@ class Agent:
     def apply(self, assignments: Assignments) -> None:
         """Apply the managers' assignments: a complete set or a delta."""
         self.tables.take(assignments)
-        told = {task.id: task for task in assignments.tasks}
+        assigned = {task.id: task for task in assignments.tasks}
         gone = list(assignments.removed_tasks)
         if assignments.complete:
-            gone += [id for id in self.held if id not in told]
+            gone += [id for id in self.tasks_by_id if id not in assigned]
         for id in gone:
-            held = self.held.pop(id, None)
-            if held is not None and held.supervisor is not None:
-                held.supervisor.cancel()
-        for task in told.values():
-            held = self.held.get(task.id)
-            if held is None:
-                held = self.held[task.id] = Held(task, task.status)
-                held.supervisor = self._spawn(self._supervise(held))
+            local = self.tasks_by_id.pop(id, None)
+            if local is not None and local.supervisor is not None:
+                local.supervisor.cancel()
+        for task in assigned.values():
+            local = self.tasks_by_id.get(task.id)
+            if local is None:
+                local = self.tasks_by_id[task.id] = LocalTask(task, task.status)
+                local.supervisor = self._spawn(self._supervise(local))
             else:
-                held.task = task
-                held.news.set()
+                local.task = task
+                local.changed.set()
         for successor in assignments.successors:
-            old = next(self.held[task.id] for task in told.values() if task.preflight_for == successor.id)
+            old = next(
+                self.tasks_by_id[task.id] for task in assigned.values() if task.preflight_for == successor.id
+            )
             self._preflight(old, successor)
 
-    def _preflight(self, old: Held, successor: Task) -> None:
+    def _preflight(self, old: LocalTask, successor: Task) -> None:
         """Answer after a pull that takes half a second."""
         image = successor.spec.container.image.partition(":")[0]
         error = reason(Code.IMAGE_UNAVAILABLE, detail="no such image") if image == "missing" else None
 
         def answer() -> None:
-            asked = self.held.get(old.task.id) is old and old.task.preflight_for == successor.id
+            asked = self.tasks_by_id.get(old.task.id) is old and old.task.preflight_for == successor.id
             if asked and not terminal(old.status.state):
-                self._set(old, preflight=PreflightResult(task_id=successor.id, error=error))
+                self._update_status(old, preflight=PreflightResult(task_id=successor.id, error=error))
 
         if image != "stuck":
             asyncio.get_running_loop().call_later(0.5, answer)
 
-    def _set(self, held: Held, **changes: object) -> None:
+    def _update_status(self, local: LocalTask, **changes: object) -> None:
         now = self._clock.now()
-        change = replace(held.status, timestamp=now, **changes)  # type: ignore[arg-type]  # fields by name
-        status = advance(held.status, change)
+        change = replace(local.status, timestamp=now, **changes)  # type: ignore[arg-type]  # fields by name
+        status = advance(local.status, change)
         if status.state == TaskState.RUNNING and not status.running_since:
             status = replace(status, running_since=now)
         if terminal(status.state) and not status.finished_at:
             status = replace(status, finished_at=now)
-        held.status = status
-        self._outbox.put(TaskStatusUpdate(task_id=held.task.id, status=status))
+        local.status = status
+        self._outbox.put(TaskStatusUpdate(task_id=local.task.id, status=status))
 
-    async def _supervise(self, held: Held) -> None:
+    async def _supervise(self, local: LocalTask) -> None:
         while True:
-            step = next_step(held.task.desired_state, held.status.state, held.container, held.prepared)
+            step = next_step(local.task.desired_state, local.status.state, local.container, local.prepared)
             if step is Step.CLEAN:
                 return
-            await self._carry_out(held, step)
+            await self._run_step(local, step)
 
-    async def _carry_out(self, held: Held, step: Step) -> None:
-        image = held.task.spec.container.image.partition(":")[0]
+    async def _run_step(self, local: LocalTask, step: Step) -> None:
+        image = local.task.spec.container.image.partition(":")[0]
         if step is Step.ACCEPT:
-            self._set(held, state=TaskState.ACCEPTED)
+            self._update_status(local, state=TaskState.ACCEPTED)
         elif step is Step.PREPARE:
-            await self._prepare(held, image)
+            await self._prepare(local, image)
         elif step is Step.HOLD:
-            await self._news(held, None)
+            await self._wait_for_change(local, None)
         elif step is Step.START:
-            await self._start(held, image)
+            await self._start(local, image)
         elif step is Step.WATCH:
-            await self._watch_container(held)
+            await self._watch_container(local)
         elif step is Step.STOP:
-            if held.container == "started":
+            if local.container == "started":
                 await asyncio.sleep(self._rng.uniform(0.05, 3.0))
-                held.container = "ended"
-            self._set(held, state=TaskState.SHUTDOWN)
+                local.container = "ended"
+            self._update_status(local, state=TaskState.SHUTDOWN)
         else:
-            self._set(held, state=TaskState.FAILED, err="container lost")
+            self._update_status(local, state=TaskState.FAILED, err="container lost")
 
-    async def _news(self, held: Held, timeout: float | None) -> None:
+    async def _wait_for_change(self, local: LocalTask, timeout: float | None) -> None:
         """Wait until the managers change the task, or until `timeout`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
-                await held.news.wait()
-        held.news.clear()
+                await local.changed.wait()
+        local.changed.clear()
 
-    async def _prepare(self, held: Held, image: str) -> None:
-        self._set(held, state=TaskState.PREPARING)
+    async def _prepare(self, local: LocalTask, image: str) -> None:
+        self._update_status(local, state=TaskState.PREPARING)
         if image == "stuck":
-            await self._news(held, None)
+            await self._wait_for_change(local, None)
             return
-        await self._news(held, self._rng.uniform(0.05, 1.0))
-        if held.task.desired_state > TaskState.COMPLETE:
+        await self._wait_for_change(local, self._rng.uniform(0.05, 1.0))
+        if local.task.desired_state > TaskState.COMPLETE:
             return
         if image == "missing":
-            self._set(held, state=TaskState.REJECTED, err="no such image")
+            self._update_status(local, state=TaskState.REJECTED, err="no such image")
             return
-        held.prepared = True
-        self._set(held, state=TaskState.READY)
+        local.prepared = True
+        self._update_status(local, state=TaskState.READY)
 
-    async def _start(self, held: Held, image: str) -> None:
+    async def _start(self, local: LocalTask, image: str) -> None:
         now = self._clock.now()
-        self._set(held, state=TaskState.STARTING, started_at=now)
+        self._update_status(local, state=TaskState.STARTING, started_at=now)
         await asyncio.sleep(self._rng.uniform(0.05, 0.5))
-        self.started(held.task, self.node_id)
-        held.container = "started"
-        held.dies_at, held.exit_code = self._planned_exit(image)
+        self.started(local.task, self.node_id)
+        local.container = "started"
+        local.dies_at, local.exit_code = self._planned_exit(image)
         if image == "slow":
-            await self._news(held, 10.0)
-            if held.task.desired_state > TaskState.COMPLETE:
+            await self._wait_for_change(local, 10.0)
+            if local.task.desired_state > TaskState.COMPLETE:
                 return
-        self._set(held, state=TaskState.RUNNING)
+        self._update_status(local, state=TaskState.RUNNING)
 
     def _planned_exit(self, image: str) -> tuple[float | None, int]:
         now = self._clock.now()
@@ -384,12 +386,14 @@ class Agent:
             return now + self._rng.uniform(0.5, 10.0), 0
         return None, 0
 
-    async def _watch_container(self, held: Held) -> None:
+    async def _watch_container(self, local: LocalTask) -> None:
         now = self._clock.now()
-        if held.dies_at is None or held.dies_at > now:
-            await self._news(held, None if held.dies_at is None else held.dies_at - now)
+        if local.dies_at is None or local.dies_at > now:
+            await self._wait_for_change(local, None if local.dies_at is None else local.dies_at - now)
             return
-        held.container = "ended"
-        ended = Exit(code=held.exit_code)
+        local.container = "ended"
+        ended = Exit(code=local.exit_code)
         error = exit_error(ended)
-        self._set(held, state=exit_state(ended), reason=error, err=str(error or ""), exit_code=held.exit_code)
+        self._update_status(
+            local, state=exit_state(ended), reason=error, err=str(error or ""), exit_code=local.exit_code
+        )

@@ -17,30 +17,30 @@ EPOCH = 1_700_000_000.0
 """Unix time at which every history begins."""
 
 
-MOST_TURNS = 100_000
+MAX_ITERATIONS = 100_000
 
 
 class Deadlock(AssertionError):
     """Nothing is left to run and no timer is set, so some task would wait forever."""
 
 
-class _NoInput(selectors.SelectSelector):
+class _VirtualSelector(selectors.SelectSelector):
     """A selector that never has events. Instead of waiting, it advances the clock."""
 
     def __init__(self) -> None:
         super().__init__()
         self.now = 0.0
-        self._turns = 0
+        self._iterations = 0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
         if timeout is None:
             raise Deadlock("every coroutine waits, and no timer is set")
-        self._turns += 1
+        self._iterations += 1
         if timeout > 1e-9:
             self.now += timeout
-            self._turns = 0
-        elif self._turns > MOST_TURNS:
-            raise Deadlock(f"{MOST_TURNS} turns of the loop, and no time passes")
+            self._iterations = 0
+        elif self._iterations > MAX_ITERATIONS:
+            raise Deadlock(f"{MAX_ITERATIONS} turns of the loop, and no time passes")
         return []
 
 
@@ -48,7 +48,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
     """An event loop in virtual time."""
 
     def __init__(self) -> None:
-        self._virtual = _NoInput()
+        self._virtual = _VirtualSelector()
         super().__init__(self._virtual)
 
     def time(self) -> float:

@@ -30,7 +30,7 @@ from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, Object, Task, kind_of
 from pyswarm.specs import ClusterSpec, Platform, Resources
 from tests.memory_store import MemoryServer, MemoryStore
-from tests.sim.agent import Agent, NetworkQuality, end
+from tests.sim.agent import Agent, NetworkQuality, cancel_all
 from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks
 from tests.sim.invariants import Violated, World, check_step, check_survivors, show, wanted
@@ -40,7 +40,7 @@ T = TypeVar("T")
 LEASE = 1.0
 SUBMIT_TIMEOUT = 15.0
 GIB = 1 << 30
-MOST_COMMITS_PER_SECOND = 400
+MAX_COMMITS_PER_SECOND = 400
 
 
 def all_reconcilers(use: dict[str, TaskUse]) -> Sequence[Reconciler]:
@@ -57,7 +57,7 @@ class CheckedServer(MemoryServer):
         self.commits = 0
         self.trace: list[str] = []
         self.violation: Violated | None = None
-        self._second = self._storm = 0
+        self._second = self._commits_this_second = 0
         self.container_runs: Callable[[Task], bool] = lambda task: False
         self.undisturbed: Callable[[Task], bool] = lambda task: False
         """Whether the task's container runs and its agent has not been told to stop it."""
@@ -78,10 +78,10 @@ class CheckedServer(MemoryServer):
         )
         revision = super().apply(changes, fence)
         self.commits += 1
-        self._no_storm()
+        self._check_commit_rate()
         changed: dict[str, tuple[Object | None, Object | None]] = {}
         for change in changes:
-            old = _old(before, change.obj)
+            old = _stored_version(before, change.obj)
             new = self.get(kind_of(change.obj), change.obj.id) if isinstance(change, Put) else None
             changed[change.obj.id] = (old, new)
             if new is None:
@@ -92,7 +92,7 @@ class CheckedServer(MemoryServer):
             if not leads:
                 raise Violated("a manager wrote that does not lead")
             check_step(before, self.world, changed, VirtualClock().now())
-            self._records_outlive_containers(changed)
+            self._check_records_outlive_containers(changed)
             self._note_evictions(changed)
             check_survivors(before, self.world, filter(self.undisturbed, self._evicted.values()))
         except Violated as error:
@@ -111,7 +111,9 @@ class CheckedServer(MemoryServer):
                 else:
                     self._evicted.pop(id, None)
 
-    def _records_outlive_containers(self, changed: Mapping[str, tuple[Object | None, Object | None]]) -> None:
+    def _check_records_outlive_containers(
+        self, changed: Mapping[str, tuple[Object | None, Object | None]]
+    ) -> None:
         """A task whose container runs on a node of the cluster keeps its record."""
         for old, new in changed.values():
             if not isinstance(old, Task) or new is not None or old.node_id not in self.world.nodes:
@@ -119,13 +121,13 @@ class CheckedServer(MemoryServer):
             if self.container_runs(old):
                 raise Violated(f"deleted while its container runs: {show(old)}")
 
-    def _no_storm(self) -> None:
+    def _check_commit_rate(self) -> None:
         """Fail if the managers keep committing endlessly, which would otherwise look like progress."""
         second = int(asyncio.get_running_loop().time())
-        self._storm = self._storm + 1 if second == self._second else 0
+        self._commits_this_second = self._commits_this_second + 1 if second == self._second else 0
         self._second = second
-        if self._storm > MOST_COMMITS_PER_SECOND:
-            self.violation = Violated(f"over {MOST_COMMITS_PER_SECOND} commits in the second {second}")
+        if self._commits_this_second > MAX_COMMITS_PER_SECOND:
+            self.violation = Violated(f"over {MAX_COMMITS_PER_SECOND} commits in the second {second}")
             raise self.violation
 
 
@@ -157,7 +159,7 @@ def _same(before: Object | None, after: Object | None) -> bool:
     )
 
 
-def _old(world: World, obj: Object) -> Object | None:
+def _stored_version(world: World, obj: Object) -> Object | None:
     for table in (world.nodes, world.services, world.tasks, world.networks, world.volumes):
         if obj.id in table:
             return table[obj.id]
@@ -172,7 +174,7 @@ class Manager:
         self._cluster = cluster
         self.store = MemoryStore(cluster.server)
         self.store.latency = lambda: cluster.rng.uniform(0.0, 0.004)
-        self.blind = 0.0
+        self.stale_for = 0.0
         """The seconds for which it keeps acting as the leader after losing leadership, like a paused process that
         resumes."""
         self.controller: Controller | None = None
@@ -203,7 +205,7 @@ class Manager:
         parts = [
             loop.create_task(controller.run()),
             loop.create_task(self._until_lost(lost)),
-            loop.create_task(self._watch(controller, dispatcher)),
+            loop.create_task(self._serve(controller, dispatcher)),
             loop.create_task(self._copy_volumes(controller)),
         ]
         try:
@@ -214,11 +216,11 @@ class Manager:
                     cluster.fail(error)
         finally:
             self.controller = self.dispatcher = None
-            await end(parts)
+            await cancel_all(parts)
 
     async def _until_lost(self, lost: object) -> None:
         await lost  # type: ignore[misc]  # the coroutine of Leadership.lost
-        await asyncio.sleep(self.blind)
+        await asyncio.sleep(self.stale_for)
 
     async def _copy_volumes(self, controller: Controller) -> None:
         """Simulate the volume mover, with copies that take time and need both nodes."""
@@ -229,7 +231,7 @@ class Manager:
             for volume in await controller.read(to_copy):
                 assert volume.move is not None, "it moves"
                 ends = [cluster.agents.get(id) for id in (volume.node_id, volume.move.to)]
-                if any(end is None or not end.up or end.cut for end in ends):
+                if any(end is None or not end.up or end.partitioned for end in ends):
                     continue
                 if volume.move.phase == "finishing":
                     cluster.disks.copied(volume.spec.name, volume.node_id, volume.move.to)
@@ -237,7 +239,7 @@ class Manager:
                 done = replace(volume.move, phase=phase)
                 await controller.submit(lambda tx, volume=volume, done=done: noted(tx, volume, done))
 
-    async def _watch(self, controller: Controller, dispatcher: Dispatcher) -> None:
+    async def _serve(self, controller: Controller, dispatcher: Dispatcher) -> None:
         """Start serving once the state is loaded, as a real manager does."""
         await controller.submit(lambda tx: None)
         self.controller, self.dispatcher = controller, dispatcher
@@ -253,7 +255,7 @@ class SimCluster:
         self.ids: IdSource = SeededIds(seed)
         self.server = CheckedServer()
         self.use: dict[str, TaskUse] = {}
-        self.weather = NetworkQuality()
+        self.network = NetworkQuality()
         self.managers = [Manager(f"m{number}", self) for number in range(1, managers + 1)]
         self.agents: dict[str, Agent] = {}
         self.dead: set[str] = set()
@@ -271,9 +273,9 @@ class SimCluster:
 
     def _container_runs(self, task: Task) -> bool:
         agent = self.agents.get(task.node_id)
-        return agent is not None and any(held.id == task.id for held in agent.running())
+        return agent is not None and any(running_task.id == task.id for running_task in agent.running())
 
-    def say(self, text: str) -> None:
+    def record(self, text: str) -> None:
         self.log.append(f"{asyncio.get_running_loop().time():9.2f}  {text}")
 
     def fail(self, error: BaseException) -> None:
@@ -298,7 +300,7 @@ class SimCluster:
     async def stop(self) -> None:
         for agent in self.agents.values():
             agent.crash()
-        await end(self._running)
+        await cancel_all(self._running)
 
     async def add_node(self) -> str:
         """Add a machine: create its node record, as the CA does, and then let its agent register."""
@@ -312,7 +314,7 @@ class SimCluster:
         )
         await self.submit(lambda tx: tx.put(Node(id=id, description=description)))
         agent = Agent(
-            id, description, self.leader, self.serves, self.clock, self.rng, self.weather, self.fail
+            id, description, self.leader, self.serves, self.clock, self.rng, self.network, self.fail
         )
         agent.started = self.disks.start
         self.agents[id] = agent
@@ -345,26 +347,26 @@ class SimCluster:
             except (Unavailable, TimeoutError):
                 await asyncio.sleep(0.2)
             except PyswarmError as error:
-                self.say(f"refused: {error}")
+                self.record(f"refused: {error}")
                 return None
         return None
 
     # ------------------------------------------------------------------------------------ the end
 
-    def calm(self) -> None:
+    def end_faults(self) -> None:
         """Stop all faults."""
         self.dead.clear()
-        self.weather.delay, self.weather.lose, self.weather.duplicate = 0.02, 0.0, 0.0
+        self.network.delay, self.network.lose, self.network.duplicate = 0.02, 0.0, 0.0
         self.server.set_down(False)
         for manager in self.managers:
-            manager.blind = 0.0
+            manager.stale_for = 0.0
             manager.store.heal()
         for agent in self.agents.values():
-            agent.cut = False
+            agent.partitioned = False
             if not agent.up:
                 agent.start()
 
-    def check_nothing_left(self) -> None:
+    def check_steady_state(self) -> None:
         """Check that a new leader would have nothing to do, and that the nodes hold the tables that it would send
         them."""
         state = State(SeededIds(1))

@@ -18,7 +18,7 @@ class Disks:
     """Tasks whose containers run, by node."""
     written: dict[str, set[str]] = field(default_factory=dict[str, "set[str]"])
     """The nodes that have the newest data."""
-    heard: dict[str, str] = field(default_factory=dict[str, str])
+    requested: dict[str, str] = field(default_factory=dict[str, str])
     """The node that a user last assigned each volume to."""
 
     def start(self, task: Task, node_id: str) -> None:
@@ -30,7 +30,7 @@ class Disks:
             volume = volumes.get(name)
             if not task.slot or mount.read_only or volume is None or volume.scattered:
                 continue
-            self._listen(volume)
+            self._apply_requested_node(volume)
             known = self.world().tasks.get(task.id)
             if MOVED_LABEL in volume.spec.labels and (known is None or not wanted(known)):
                 continue  # a user reassigned the volume while the task was being started on another node
@@ -43,7 +43,7 @@ class Disks:
                     f"{show(task)} starts without what the volume {name} holds on {sorted(newest)}"
                 )
             self.written[name] = {node_id}
-            self._alone(task, node_id)
+            self._check_single_writer(task, node_id)
 
     def copied(self, name: str, source: str, target: str) -> None:
         """Record that the last pass of a copy has completed, and check that no task was writing to the volume."""
@@ -52,20 +52,20 @@ class Disks:
                 raise Violated(f"{show(task)} has the volume {name} while the last of it is copied")
         for volume in self.world().volumes.values():
             if volume.spec.name == name:
-                self._listen(volume)
+                self._apply_requested_node(volume)
         if source in self.written.get(name, {source}):
             self.written.setdefault(name, {source}).add(target)
 
-    def _listen(self, volume: Volume) -> None:
+    def _apply_requested_node(self, volume: Volume) -> None:
         """Accept a user's choice of the volume's node, regardless of what was written elsewhere."""
-        name, said = volume.spec.name, volume.spec.labels.get(MOVED_LABEL, "")
-        if said != self.heard.get(name, ""):
-            self.heard[name] = said
+        name, label = volume.spec.name, volume.spec.labels.get(MOVED_LABEL, "")
+        if label != self.requested.get(name, ""):
+            self.requested[name] = label
             self.written.pop(name, None)
             if node_id := requested_node(volume):
                 self.written[name] = {node_id}
 
-    def _alone(self, task: Task, node_id: str) -> None:
+    def _check_single_writer(self, task: Task, node_id: str) -> None:
         service = self.world().services.get(task.service_id)
         if service is None or service.spec.mode.kind != "replicated":
             return

@@ -44,8 +44,8 @@ KINDS: tuple[Literal["replicated", "global", "replicated-job", "global-job"], ..
     "replicated-job",
     "global-job",
 )
-GOOD = ("ok:1", "ok:2", "ok:3", "slow:1")
-BAD = ("crash:1", "late:1", "flaky:1", "missing:1", "stuck:1")
+GOOD_IMAGES = ("ok:1", "ok:2", "ok:3", "slow:1")
+BAD_IMAGES = ("crash:1", "late:1", "flaky:1", "missing:1", "stuck:1")
 
 
 def _update_config(rng: random.Random, rollback: bool = False) -> UpdateConfig:
@@ -90,7 +90,7 @@ def random_spec(rng: random.Random, name: str, networks: list[str]) -> ServiceSp
     image = (
         rng.choice(("job:1", "job:1", "job:2", "flaky:1", "missing:1"))
         if job
-        else rng.choice(GOOD + GOOD + BAD)
+        else rng.choice(GOOD_IMAGES + GOOD_IMAGES + BAD_IMAGES)
     )
     placement = Placement(
         constraints=rng.choice(((), (), (), ("node.labels.disk==ssd",))),
@@ -180,7 +180,7 @@ async def deploy(sim: SimCluster) -> None:
         await change_image(sim)
         return
     spec = random_spec(sim.rng, sim.rng.choice(free), _networks(sim))
-    sim.say(f"create {spec.name} {spec.mode.kind} {spec.task.container.image} x{spec.mode.replicas}")
+    sim.record(f"create {spec.name} {spec.mode.kind} {spec.task.container.image} x{spec.mode.replicas}")
     await sim.submit(lambda tx: create_service(tx, spec))
 
 
@@ -192,7 +192,7 @@ async def _update(
         await deploy(sim)
         return
     chosen = sim.rng.choice(services)
-    sim.say(f"{what} {chosen.spec.name}")
+    sim.record(f"{what} {chosen.spec.name}")
 
     def mutation(tx: Transaction) -> None:
         service = tx.view.get(Service, chosen.id)
@@ -203,7 +203,7 @@ async def _update(
 
 
 async def change_image(sim: SimCluster) -> None:
-    image = sim.rng.choice(GOOD + GOOD + BAD)
+    image = sim.rng.choice(GOOD_IMAGES + GOOD_IMAGES + BAD_IMAGES)
 
     def change(spec: ServiceSpec) -> ServiceSpec:
         name = (
@@ -224,17 +224,17 @@ async def scale(sim: SimCluster) -> None:
     )
 
 
-async def force(sim: SimCluster) -> None:
+async def force_update(sim: SimCluster) -> None:
     await _update(sim, "force", lambda spec: spec, force=True)
 
 
 async def constrain(sim: SimCluster) -> None:
-    said = sim.rng.choice(((), ("node.labels.disk==ssd",), ("node.hostname!=n1",)))
+    constraints = sim.rng.choice(((), ("node.labels.disk==ssd",), ("node.hostname!=n1",)))
     await _update(
         sim,
-        f"constraints {said}",
+        f"constraints {constraints}",
         lambda spec: replace(
-            spec, task=replace(spec.task, placement=replace(spec.task.placement, constraints=said))
+            spec, task=replace(spec.task, placement=replace(spec.task.placement, constraints=constraints))
         ),
     )
 
@@ -244,7 +244,7 @@ async def roll_back(sim: SimCluster) -> None:
     if not services:
         return
     chosen = sim.rng.choice(services)
-    sim.say(f"rollback {chosen.spec.name}")
+    sim.record(f"rollback {chosen.spec.name}")
 
     def mutation(tx: Transaction) -> None:
         service = tx.view.get(Service, chosen.id)
@@ -259,7 +259,7 @@ async def remove_service(sim: SimCluster) -> None:
     if not services:
         return
     chosen = sim.rng.choice(services)
-    sim.say(f"remove {chosen.spec.name}")
+    sim.record(f"remove {chosen.spec.name}")
 
     def mutation(tx: Transaction) -> None:
         service = tx.view.get(Service, chosen.id)
@@ -269,12 +269,12 @@ async def remove_service(sim: SimCluster) -> None:
     await sim.submit(mutation)
 
 
-async def network(sim: SimCluster) -> None:
+async def create_network(sim: SimCluster) -> None:
     ids = _networks(sim)
     if len(ids) >= 3:
         return
     name = f"net{sim.rng.randrange(1000)}"
-    sim.say(f"network {name}")
+    sim.record(f"network {name}")
 
     def mutation(tx: Transaction) -> None:
         if tx.view.by_name(Network, name) is None:
@@ -290,7 +290,7 @@ async def remove_stack(sim: SimCluster) -> None:
     if not ids:
         return
     chosen = sim.rng.choice(ids)
-    sim.say(f"remove network {sim.server.world.networks[chosen].spec.name} and its services")
+    sim.record(f"remove network {sim.server.world.networks[chosen].spec.name} and its services")
 
     def mutation(tx: Transaction) -> None:
         found = tx.view.get(Network, chosen)
@@ -300,24 +300,24 @@ async def remove_stack(sim: SimCluster) -> None:
     await sim.submit(mutation)
 
 
-async def availability(sim: SimCluster) -> None:
+async def change_availability(sim: SimCluster) -> None:
     node_id = sim.rng.choice(sorted(sim.agents))
-    said = sim.rng.choice(("active", "active", "pause", "drain"))
-    sim.say(f"node {node_id} {said}")
+    chosen = sim.rng.choice(("active", "active", "pause", "drain"))
+    sim.record(f"node {node_id} {chosen}")
 
-    await sim.submit(lambda tx: make_available(tx, node_id, said))
+    await sim.submit(lambda tx: set_availability(tx, node_id, chosen))
 
 
-def make_available(tx: Transaction, node_id: str, availability: str) -> None:
+def set_availability(tx: Transaction, node_id: str, availability: str) -> None:
     node = tx.view.get(Node, node_id)
     if node is not None:
         tx.put(replace(node, spec=replace(node.spec, availability=availability)))  # type: ignore[arg-type]
 
 
-async def label(sim: SimCluster) -> None:
+async def label_node(sim: SimCluster) -> None:
     node_id = sim.rng.choice(sorted(sim.agents))
     labels = sim.rng.choice(({}, {"disk": "ssd"}))
-    sim.say(f"node {node_id} labels {labels}")
+    sim.record(f"node {node_id} labels {labels}")
 
     def mutation(tx: Transaction) -> None:
         node = tx.view.get(Node, node_id)
@@ -334,7 +334,7 @@ async def move_volume(sim: SimCluster) -> None:
         await deploy(sim)
         return
     chosen, node_id = sim.rng.choice(volumes), sim.rng.choice([*sorted(sim.agents), ""])
-    sim.say(f"volume {chosen.spec.name} is on {node_id or 'any node'}")
+    sim.record(f"volume {chosen.spec.name} is on {node_id or 'any node'}")
 
     def mutation(tx: Transaction) -> None:
         volume = tx.view.get(Volume, chosen.id)
@@ -348,14 +348,14 @@ async def move_volume(sim: SimCluster) -> None:
 
 async def join(sim: SimCluster) -> None:
     if len(sim.agents) < 6:
-        sim.say(f"node {await sim.add_node()} joins")
+        sim.record(f"node {await sim.add_node()} joins")
 
 
 async def remove_node(sim: SimCluster) -> None:
     if len(sim.agents) < 4:
         return
     node_id = sim.rng.choice(sorted(sim.agents))
-    sim.say(f"node {node_id} is removed")
+    sim.record(f"node {node_id} is removed")
     sim.agents.pop(node_id).crash()
 
     def mutation(tx: Transaction) -> None:
@@ -372,28 +372,28 @@ async def remove_node(sim: SimCluster) -> None:
 async def crash_node(sim: SimCluster) -> None:
     agent = sim.agents[sim.rng.choice(sorted(sim.agents))]
     if agent.up:
-        sim.say(f"node {agent.node_id} crashes")
+        sim.record(f"node {agent.node_id} crashes")
         agent.crash()
-        await _later(
+        await _recover_later(
             sim, sim.rng.uniform(1.0, 90.0), lambda: None if agent.up else agent.start(), agent.node_id
         )
 
 
-async def cut_node(sim: SimCluster) -> None:
+async def partition_node(sim: SimCluster) -> None:
     agent = sim.agents[sim.rng.choice(sorted(sim.agents))]
-    sim.say(f"node {agent.node_id} is cut off")
-    agent.cut = True
+    sim.record(f"node {agent.node_id} is cut off")
+    agent.partitioned = True
 
     def heal() -> None:
-        agent.cut = False
+        agent.partitioned = False
 
-    await _later(sim, sim.rng.uniform(1.0, 90.0), heal, agent.node_id)
+    await _recover_later(sim, sim.rng.uniform(1.0, 90.0), heal, agent.node_id)
 
 
-async def _later(sim: SimCluster, seconds: float, action: Callable[[], None], node_id: str) -> None:
+async def _recover_later(sim: SimCluster, seconds: float, action: Callable[[], None], node_id: str) -> None:
     def act() -> None:
         if node_id in sim.agents and node_id not in sim.dead:
-            sim.say(f"node {node_id} is back")
+            sim.record(f"node {node_id} is back")
             action()
 
     asyncio.get_running_loop().call_later(seconds, act)
@@ -403,27 +403,27 @@ async def kill_container(sim: SimCluster) -> None:
     running = [(agent, task) for _, agent in sorted(sim.agents.items()) for task in agent.running()]
     if running:
         agent, task = sim.rng.choice(running)
-        sim.say(f"container of {task.service_name}.{task.slot} on {agent.node_id} is killed")
+        sim.record(f"container of {task.service_name}.{task.slot} on {agent.node_id} is killed")
         agent.kill_container(task.id)
 
 
-async def depose(sim: SimCluster) -> None:
+async def depose_leader(sim: SimCluster) -> None:
     """The leader loses its lease. It may continue for a while before it notices."""
     name = sim.server.leader
     manager = next((m for m in sim.managers if m.name == name), None)
     if manager is None:
         return
-    manager.blind = sim.rng.choice((0.0, 0.0, 0.5, 4.0))
-    sim.say(f"leader {name} is deposed, blind for {manager.blind}")
+    manager.stale_for = sim.rng.choice((0.0, 0.0, 0.5, 4.0))
+    sim.record(f"leader {name} is deposed, blind for {manager.stale_for}")
     sim.server.expire(manager.name)
 
 
-async def cut_leader(sim: SimCluster) -> None:
+async def partition_leader(sim: SimCluster) -> None:
     manager = next((m for m in sim.managers if m.name == sim.server.leader), None)
     if manager is None:
         return
     seconds = sim.rng.uniform(0.1, 5.0)
-    sim.say(f"leader {manager.name} loses the store for {seconds:.1f} s")
+    sim.record(f"leader {manager.name} loses the store for {seconds:.1f} s")
     manager.store.cut()
     asyncio.get_running_loop().call_later(seconds, manager.store.heal)
 
@@ -431,31 +431,31 @@ async def cut_leader(sim: SimCluster) -> None:
 async def lose_answer(sim: SimCluster) -> None:
     for manager in sim.managers:
         manager.store.lose_answers(1)
-    sim.say("the store's next answers are lost")
+    sim.record("the store's next answers are lost")
 
 
 async def stale_write(sim: SimCluster) -> None:
     manager = next((m for m in sim.managers if m.name == sim.server.leader), None)
     if manager is not None:
-        sim.say("the next commit is stale")
+        sim.record("the next commit is stale")
         manager.store.refuse(StaleWrite("by chance"))
 
 
 async def store_down(sim: SimCluster) -> None:
     seconds = sim.rng.uniform(0.1, 4.0)
-    sim.say(f"the store is down for {seconds:.1f} s")
+    sim.record(f"the store is down for {seconds:.1f} s")
     sim.server.set_down(True)
     asyncio.get_running_loop().call_later(seconds, lambda: sim.server.set_down(False))
 
 
-async def storm(sim: SimCluster) -> None:
-    sim.weather.delay = sim.rng.choice((0.02, 0.5, 2.0))
-    sim.weather.lose = sim.rng.choice((0.0, 0.05, 0.2))
-    sim.weather.duplicate = sim.rng.choice((0.0, 0.3))
-    sim.say(f"weather {sim.weather}")
+async def degrade_network(sim: SimCluster) -> None:
+    sim.network.delay = sim.rng.choice((0.02, 0.5, 2.0))
+    sim.network.lose = sim.rng.choice((0.0, 0.05, 0.2))
+    sim.network.duplicate = sim.rng.choice((0.0, 0.3))
+    sim.record(f"weather {sim.network}")
 
 
-async def nothing(sim: SimCluster) -> None:
+async def do_nothing(sim: SimCluster) -> None:
     del sim
 
 
@@ -463,27 +463,27 @@ STEPS: tuple[tuple[int, Step], ...] = (
     (10, deploy),
     (10, change_image),
     (6, scale),
-    (3, force),
+    (3, force_update),
     (3, constrain),
     (4, roll_back),
     (3, remove_service),
-    (3, network),
+    (3, create_network),
     (1, remove_stack),
-    (5, availability),
-    (3, label),
+    (5, change_availability),
+    (3, label_node),
     (3, move_volume),
     (1, join),
     (1, remove_node),
     (4, crash_node),
-    (4, cut_node),
+    (4, partition_node),
     (4, kill_container),
-    (3, depose),
-    (2, cut_leader),
+    (3, depose_leader),
+    (2, partition_leader),
     (2, lose_answer),
     (2, stale_write),
     (1, store_down),
-    (2, storm),
-    (6, nothing),
+    (2, degrade_network),
+    (6, do_nothing),
 )
 
 

@@ -12,12 +12,12 @@ from tests.sim import clock
 from tests.sim.cluster import SimCluster
 from tests.sim.faults import STEPS
 from tests.sim.invariants import Violated, check_converged
-from tests.sim.liveness import check_possible, endure
+from tests.sim.liveness import check_progress, run_with_lasting_faults
 
 STEPS_PER_HISTORY = 25
-PATIENCE = 900.0
+CONVERGENCE_TIMEOUT = 900.0
 """The virtual seconds within which a cluster without faults must converge."""
-LOOK = 17.0
+CHECK_INTERVAL = 17.0
 """The virtual seconds between two checks. It does not divide a minute, or every check could coincide with the start of
 a cron job."""
 
@@ -33,7 +33,7 @@ class Outcome:
     error: BaseException | None = None
     log: list[str] = field(default_factory=list[str])
 
-    def story(self) -> str:
+    def failure_report(self) -> str:
         """Return the log and the violation, for a developer to read."""
         lines = [f"seed {self.seed}: replay with `python -m tests.sim --seed {self.seed}`", *self.log]
         return "\n".join([*lines, f"{type(self.error).__name__}: {self.error}"])
@@ -63,7 +63,7 @@ async def _history(outcome: Outcome, steps: int) -> None:
             sim.raise_errors()
             await asyncio.sleep(sim.rng.choice((0.0, 0.3, 2.0, 10.0, 30.0)))
             sim.raise_errors()
-        await endure(sim)
+        await run_with_lasting_faults(sim)
         await _converge(sim)
     finally:
         outcome.commits = sim.server.commits
@@ -74,18 +74,18 @@ async def _history(outcome: Outcome, steps: int) -> None:
 async def _converge(sim: SimCluster) -> None:
     """End the faults, reactivate all nodes, and check that the cluster converges and stays converged."""
     await asyncio.sleep(1.0)
-    sim.calm()
-    sim.say("the faults end")
+    sim.end_faults()
+    sim.record("the faults end")
     for node_id in sorted(sim.agents):
         await sim.submit(lambda tx, id=node_id: _activate(tx, id))
-    deadline = asyncio.get_running_loop().time() + PATIENCE
+    deadline = asyncio.get_running_loop().time() + CONVERGENCE_TIMEOUT
     while True:
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(CHECK_INTERVAL)
         sim.raise_errors()
         try:
             check_converged(sim.server.world)
-            check_possible(sim.server.world)
-            sim.check_nothing_left()
+            check_progress(sim.server.world)
+            sim.check_steady_state()
             return
         except Violated:
             if asyncio.get_running_loop().time() > deadline:

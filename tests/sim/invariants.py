@@ -83,8 +83,8 @@ class World:
 
 def requested_node(volume: Volume) -> str | None:
     """Return the node that a user last assigned the volume to: "" for any node, None if no user did."""
-    said = volume.spec.labels.get(MOVED_LABEL)
-    return None if said is None else said.partition("@")[0]
+    label = volume.spec.labels.get(MOVED_LABEL)
+    return None if label is None else label.partition("@")[0]
 
 
 def wanted(task: Task) -> bool:
@@ -103,7 +103,7 @@ def slot_of(task: Task) -> str:
     return f"{task.service_id}/{task.slot or '@' + task.node_id}"
 
 
-def good_node(world: World, id: str) -> bool:
+def schedulable(world: World, id: str) -> bool:
     node = world.nodes.get(id)
     return node is not None and node.status.state == NodeState.READY and node.spec.availability == "active"
 
@@ -128,41 +128,43 @@ def check_step(
     """All invariants of one commit."""
     for old, new in changed.values():
         if isinstance(old, Task) and isinstance(new, Task):
-            _forward(old, new, _returned(old.node_id, before, after))
+            _check_state_transition(old, new, _node_returned(old.node_id, before, after))
         if isinstance(new, Task):
-            _meets_constraints(old if isinstance(old, Task) else None, new, after)
-            _placed_by_its_volumes(old if isinstance(old, Task) else None, new, before, after)
+            _check_placement(old if isinstance(old, Task) else None, new, after)
+            _check_volume_affinity(old if isinstance(old, Task) else None, new, before, after)
         if isinstance(old, Volume) and isinstance(new, Volume) and old.move and new.move:
             require(old.node_id == new.node_id, f"volume {new.spec.name} changed its home while it moves")
     by_service = after.by_service()
-    for service in _touched(after, changed):
+    for service in _affected_services(after, changed):
         tasks = by_service.get(service.id, [])
         if service.pending_delete:
             require(not any(wanted(t) for t in tasks), f"{service.spec.name} is removed but has wanted tasks")
             continue
-        _slots(service, tasks)
-        _counts(service, tasks, after)
-        _history(service, tasks, after)
+        _check_slots(service, tasks)
+        _check_task_counts(service, tasks, after)
+        _check_history_limit(service, tasks, after)
         if service.spec.volumes_per_slot:
-            _volumes(tasks, after)
+            _check_tasks_have_volumes(tasks, after)
     for service_id, tasks in by_service.items():
         if service_id not in after.services:
             require(
                 not any(wanted(t) for t in tasks), f"tasks of the missing service {service_id} are wanted"
             )
-    _nothing_on_bad_nodes(after)
-    _nothing_twice(after)
-    _updates(before, after, changed)
-    _no_stop_without_successor(before, after, changed)
-    _dependencies(changed, after)
+    _check_no_tasks_on_unusable_nodes(after)
+    _check_unique_allocations(after)
+    _check_updates(before, after, changed)
+    _check_no_stop_without_successor(before, after, changed)
+    _check_dependencies(changed, after)
     for old, new in changed.values():
         if isinstance(new, Task) and isinstance(old, Task | None):
-            _after_its_predecessor(old, new, by_service.get(new.service_id, []), after, now)
+            _check_starts_after_predecessor(old, new, by_service.get(new.service_id, []), after, now)
         if isinstance(new, Service) and isinstance(old, Service):
-            _completed_with_reason(old, new, by_service.get(new.id, []))
+            _check_update_failure_ratio(old, new, by_service.get(new.id, []))
 
 
-def _touched(after: World, changed: Mapping[str, tuple[Object | None, Object | None]]) -> Iterable[Service]:
+def _affected_services(
+    after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
+) -> Iterable[Service]:
     """Return the services whose invariants may be affected."""
     ids: dict[str, None] = {}
     for old, new in changed.values():
@@ -176,7 +178,7 @@ def _touched(after: World, changed: Mapping[str, tuple[Object | None, Object | N
     return [service for id in ids if (service := after.services.get(id)) is not None]
 
 
-def _returned(node_id: str, before: World, after: World) -> bool:
+def _node_returned(node_id: str, before: World, after: World) -> bool:
     """Whether the node was down and is ready again as of this commit."""
     states = [world.nodes[node_id].status.state for world in (before, after) if node_id in world.nodes]
     return states == [NodeState.DOWN, NodeState.READY]
@@ -187,7 +189,12 @@ def check_survivors(before: World, after: World, evicted: Iterable[Task]) -> Non
     tasks that were told to stop when their node went down, and whose containers have kept running."""
     for old in evicted:
         task = after.tasks.get(old.id)
-        if task is None or wanted(task) or not running(task) or not _returned(old.node_id, before, after):
+        if (
+            task is None
+            or wanted(task)
+            or not running(task)
+            or not _node_returned(old.node_id, before, after)
+        ):
             continue
         newer = [
             t
@@ -196,17 +203,22 @@ def check_survivors(before: World, after: World, evicted: Iterable[Task]) -> Non
         ]
         if any(t.id in before.tasks and before.tasks[t.id].status.state >= TaskState.ASSIGNED for t in newer):
             continue
-        for heir in newer:
-            same = (heir.node_id, heir.spec, heir.job_iteration) == (
+        for successor in newer:
+            same = (successor.node_id, successor.spec, successor.job_iteration) == (
                 task.node_id,
                 task.spec,
                 task.job_iteration,
             )
-            needless = same and live(heir) and _holds(heir) and task.desired_state == TaskState.SHUTDOWN
-            require(not needless, "{} is stopped only to start {}", task, heir)
+            needless = (
+                same
+                and live(successor)
+                and _holds_resources(successor)
+                and task.desired_state == TaskState.SHUTDOWN
+            )
+            require(not needless, "{} is stopped only to start {}", task, successor)
 
 
-def _forward(old: Task, new: Task, node_returned: bool) -> None:
+def _check_state_transition(old: Task, new: Task, node_returned: bool) -> None:
     """States only move forward, except that an eviction is undone in the commit in which its node returns."""
     kept = node_returned and old.desired_state == TaskState.SHUTDOWN and alive(old.status.state)
     require(kept or new.desired_state >= old.desired_state, "desired state went back: {} -> {}", old, new)
@@ -216,15 +228,15 @@ def _forward(old: Task, new: Task, node_returned: bool) -> None:
     require(same, "task changed its kind: {}", old)
 
 
-def _meets_constraints(old: Task | None, new: Task, world: World) -> None:
+def _check_placement(old: Task | None, new: Task, world: World) -> None:
     if not _newly_assigned(old, new) or not wanted(new):
         return
-    require(good_node(world, new.node_id), f"assigned to a node that takes no tasks: {show(new)}")
+    require(schedulable(world, new.node_id), f"assigned to a node that takes no tasks: {show(new)}")
     node = world.nodes[new.node_id]
     require(
         node_matches(new.spec.placement.constraints, node), f"assigned against its constraints: {show(new)}"
     )
-    on_node = [t for t in world.tasks.values() if t.node_id == node.id and _holds(t)]
+    on_node = [t for t in world.tasks.values() if t.node_id == node.id and _holds_resources(t)]
     limit = new.spec.placement.max_replicas
     if limit and new.slot:
         same = [t for t in on_node if t.service_id == new.service_id and wanted(t)]
@@ -239,18 +251,18 @@ def _meets_constraints(old: Task | None, new: Task, world: World) -> None:
     )
 
 
-def _holds(task: Task) -> bool:
+def _holds_resources(task: Task) -> bool:
     return TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
-def _slots(service: Service, tasks: list[Task]) -> None:
+def _check_slots(service: Service, tasks: list[Task]) -> None:
     """At most one task desired RUNNING per slot, but for the overlap of a start-first step or a move."""
     by_slot: dict[str, list[Task]] = defaultdict(list)
     for task in tasks:
         if live(task):
             by_slot[f"{slot_of(task)}/{task.job_iteration}"].append(task)
-    for slot, mates in by_slot.items():
-        started = [t for t in mates if t.desired_state >= TaskState.RUNNING]
+    for slot, siblings in by_slot.items():
+        started = [t for t in siblings if t.desired_state >= TaskState.RUNNING]
         if len(started) < 2:
             continue
         require(len(started) == 2, f"{len(started)} tasks started in {slot}: {[show(t) for t in started]}")
@@ -273,7 +285,7 @@ def _own_volumes(task: Task, world: World) -> dict[str, str]:
     return {v.spec.name: v.node_id for v in volumes if v.spec.name in names}
 
 
-def _placed_by_its_volumes(old: Task | None, new: Task, before: World, after: World) -> None:
+def _check_volume_affinity(old: Task | None, new: Task, before: World, after: World) -> None:
     """A slot's task starts on the node that has the slot's volumes, or that becomes their home node."""
     if not new.slot_volumes or not _newly_assigned(old, new):
         return
@@ -284,23 +296,23 @@ def _placed_by_its_volumes(old: Task | None, new: Task, before: World, after: Wo
     require(set(now.values()) == {new.node_id}, f"{show(new)}, but its volumes are on {now}")
     service = after.services.get(new.service_id)
     if service is not None and service.spec.volumes_move_after is None:
-        former = {name: node_id for name, node_id in _own_volumes(new, before).items() if node_id}
-        moved = {name for name, node_id in former.items() if node_id != new.node_id}
-        by_hand = {
+        previous = {name: node_id for name, node_id in _own_volumes(new, before).items() if node_id}
+        moved = {name for name, node_id in previous.items() if node_id != new.node_id}
+        moved_by_user = {
             volume.spec.name
             for volume in after.volumes.values()
             if requested_node(volume) in (new.node_id, "")
         }
-        taken_along = {
+        migrated = {
             volume.spec.name
             for volume in before.volumes.values()
             if volume.move is not None and volume.move.to == new.node_id
         }
-        left = moved - by_hand - taken_along
+        left = moved - moved_by_user - migrated
         require(not left, f"{show(new)} left its volumes {sorted(left)}")
 
 
-def _volumes(tasks: list[Task], world: World) -> None:
+def _check_tasks_have_volumes(tasks: list[Task], world: World) -> None:
     """A slot has no desired task on a node that lacks its volumes."""
     for task in tasks:
         if task.slot_volumes and task.node_id and live(task):
@@ -310,7 +322,7 @@ def _volumes(tasks: list[Task], world: World) -> None:
             )
 
 
-def _counts(service: Service, tasks: list[Task], world: World) -> None:
+def _check_task_counts(service: Service, tasks: list[Task], world: World) -> None:
     kept = [t for t in tasks if t.desired_state != TaskState.REMOVE]
     mode = service.spec.mode
     name = service.spec.name
@@ -321,17 +333,17 @@ def _counts(service: Service, tasks: list[Task], world: World) -> None:
     if mode.kind == "global":
         on = Counter(t.node_id for t in kept if live(t))
         for node in world.nodes.values():
-            fits = good_node(world, node.id) and node_matches(service.spec.task.placement.constraints, node)
+            fits = schedulable(world, node.id) and node_matches(service.spec.task.placement.constraints, node)
             some = any(t.node_id == node.id for t in kept)
             require(not fits or some, f"{name} has no task on {node.id}")
             require(on[node.id] <= 2, f"{name} has {on[node.id]} tasks on {node.id}")
         return
     current = service.job_status.iteration if service.job_status else 0
-    mine = [t for t in kept if (t.job_iteration or 0) == current]
+    current_tasks = [t for t in kept if (t.job_iteration or 0) == current]
     if mode.kind == "replicated-job":
-        busy = [t for t in mine if live(t)]
+        busy = [t for t in current_tasks if live(t)]
         require(len(busy) <= max(1, mode.max_concurrent), f"{name} runs {len(busy)} at a time")
-        done = Counter(t.slot for t in mine if t.status.state == TaskState.COMPLETE and wanted(t))
+        done = Counter(t.slot for t in current_tasks if t.status.state == TaskState.COMPLETE and wanted(t))
         require(all(n == 1 for n in done.values()), f"{name} completed a slot twice")
         require(len(done) <= mode.total_completions, f"{name} completed {len(done)} times")
     old = [t for t in kept if (t.job_iteration or 0) != current]
@@ -341,7 +353,7 @@ def _counts(service: Service, tasks: list[Task], world: World) -> None:
         require(not any(live(t) for t in old), f"{name} runs two iterations at a time")
 
 
-def _history(service: Service, tasks: list[Task], world: World) -> None:
+def _check_history_limit(service: Service, tasks: list[Task], world: World) -> None:
     limit = world.cluster.spec.task_history_limit if world.cluster else 5
     ended = Counter(slot_of(t) for t in tasks if not alive(t.status.state))
     ended -= Counter(slot_of(t) for t in tasks if _completed_though_replaced(t))
@@ -357,7 +369,7 @@ def _completed_though_replaced(task: Task) -> bool:
     return task.job_iteration is not None and task.status.state == TaskState.COMPLETE and not wanted(task)
 
 
-def _nothing_on_bad_nodes(world: World) -> None:
+def _check_no_tasks_on_unusable_nodes(world: World) -> None:
     for task in world.tasks.values():
         if not live(task) or not task.node_id or not task.service_id:
             continue
@@ -381,11 +393,11 @@ def _moves_away(task: Task, world: World) -> bool:
     """Whether a start-first service's task stays until its successor elsewhere runs."""
     service = world.services.get(task.service_id)
     order = update_config(service.spec.update).order if service is not None else ""
-    mates = (t for t in world.tasks.values() if slot_of(t) == slot_of(task) and t.id != task.id)
-    return order == "start-first" and any(live(t) and t.node_id != task.node_id for t in mates)
+    siblings = (t for t in world.tasks.values() if slot_of(t) == slot_of(task) and t.id != task.id)
+    return order == "start-first" and any(live(t) and t.node_id != task.node_id for t in siblings)
 
 
-def _nothing_twice(world: World) -> None:
+def _check_unique_allocations(world: World) -> None:
     """No host port, address or published port has two owners."""
     ports: set[tuple[str, int, str]] = set()
     addresses: set[tuple[str, str]] = set()
@@ -403,7 +415,7 @@ def _nothing_twice(world: World) -> None:
                 key = (attachment.network_id, addr.partition("/")[0])
                 require(key not in addresses, f"address {key} is given twice: {{}}", task)
                 addresses.add(key)
-        if _holds(task):
+        if _holds_resources(task):
             for port in task.endpoint.ports:
                 if port.publish_mode == "host" and port.published_port:
                     host = (task.node_id, port.published_port, port.protocol)
@@ -418,21 +430,23 @@ def _nothing_twice(world: World) -> None:
                 published.add(key)
 
 
-def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]) -> None:
+def _check_updates(
+    before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
+) -> None:
     """An update stops a running task only in its turn. At most `parallelism` slots lack a running task because of the
     update, and with start-first none does before its successor runs. A successor that the update has stopped waiting
     for still replaces its predecessor later."""
-    struck: dict[str, list[Task]] = defaultdict(list)
+    stopped: dict[str, list[Task]] = defaultdict(list)
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not live(old) or not running(old):
             continue
         if new.desired_state == TaskState.SHUTDOWN and running(new):
-            struck[new.service_id].append(new)
-    by_service = after.by_service() if struck else {}
+            stopped[new.service_id].append(new)
+    by_service = after.by_service() if stopped else {}
     moving = {volume.spec.name for volume in after.volumes.values() if volume.move is not None}
-    for service_id, tasks in struck.items():
-        service, former = after.services.get(service_id), before.services.get(service_id)
-        if service is None or former is None or service.spec.mode.kind not in ("replicated", "global"):
+    for service_id, tasks in stopped.items():
+        service, previous = after.services.get(service_id), before.services.get(service_id)
+        if service is None or previous is None or service.spec.mode.kind not in ("replicated", "global"):
             continue
         status = service.update_status
         if status is None:
@@ -440,59 +454,61 @@ def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | N
         config = update_config(
             service.spec.rollback if status.state.startswith("rollback") else service.spec.update
         )
-        mates = by_service[service_id]
-        alone = [
+        siblings = by_service[service_id]
+        unreplaced = [
             t
             for t in tasks
-            if good_node(after, t.node_id)
-            and good_node(before, t.node_id)
+            if schedulable(after, t.node_id)
+            and schedulable(before, t.node_id)
             and node_matches(service.spec.task.placement.constraints, after.nodes[t.node_id])
             and not (set(_own_volumes(t, after).values()) - {t.node_id, ""})
             and not (moving & set(_own_volumes(t, after)))
-            and not any(live(m) and running(m) and slot_of(m) == slot_of(t) and m.id != t.id for m in mates)
+            and not any(
+                live(m) and running(m) and slot_of(m) == slot_of(t) and m.id != t.id for m in siblings
+            )
         ]
-        if not alone:
+        if not unreplaced:
             continue
-        late = {slot_of(t) for t in mates if live(t) and t.rollout == "failed"}
+        late = {slot_of(t) for t in siblings if live(t) and t.rollout == "failed"}
         require(
             status.state in ("updating", "rollback_started")
-            or former.update_status != status
-            or all(slot_of(t) in late for t in alone),
-            f"a running task was taken away with no update going on: {[show(t) for t in alone]}",
+            or previous.update_status != status
+            or all(slot_of(t) in late for t in unreplaced),
+            f"a running task was taken away with no update going on: {[show(t) for t in unreplaced]}",
         )
         waiting = {
             slot_of(t)
-            for t in mates
+            for t in siblings
             if live(t)
             and t.rollout == "replacing"
             and not running(t)
             and t.meta.created_at >= status.started_at
-            and not any(live(m) and running(m) and slot_of(m) == slot_of(t) for m in mates)
+            and not any(live(m) and running(m) and slot_of(m) == slot_of(t) for m in siblings)
         }
         if config.parallelism:
             require(
                 len(waiting) <= config.parallelism,
                 f"{len(waiting)} slots of {service.spec.name} wait for the update, {config.parallelism} may",
             )
-        for old in alone:
-            _successor_is_prepared(old, mates)
+        for old in unreplaced:
+            _check_successor_is_prepared(old, siblings)
         if config.order == "start-first" and status.stop_first is None:
             raise Violated(
-                f"start-first stopped a task with no successor running: {[show(t) for t in alone]}"
+                f"start-first stopped a task with no successor running: {[show(t) for t in unreplaced]}"
             )
 
 
-def _successor_is_prepared(old: Task, mates: list[Task]) -> None:
+def _check_successor_is_prepared(old: Task, siblings: list[Task]) -> None:
     """An update stops a running task only when its successor is prepared on its node, or has passed its preflight on
     the old task's node."""
-    successors = [t for t in mates if live(t) and slot_of(t) == slot_of(old) and t.rollout != "moving"]
+    successors = [t for t in siblings if live(t) and slot_of(t) == slot_of(old) and t.rollout != "moving"]
     for task in successors:
         prepared = task.status.state >= TaskState.READY
         passed = old.status.preflight == PreflightResult(task_id=task.id)
         require(prepared or passed, "{} was stopped for the unprepared {}", old, task)
 
 
-def _no_stop_without_successor(
+def _check_no_stop_without_successor(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
 ) -> None:
     """An update does not stop a running task if no node could run its successor. (A task may still stop because its
@@ -509,20 +525,24 @@ def _no_stop_without_successor(
             status.state != "updating"
             or node is None
             or node != before.nodes.get(new.node_id)
-            or not good_node(after, node.id)
+            or not schedulable(after, node.id)
             or not node_matches(new.spec.placement.constraints, node)
             or {*_own_volumes(new, after).values(), "", node.id} != {"", node.id}
             or any(v.move and v.spec.name in _own_volumes(new, after) for v in after.volumes.values())
         ):
             continue
-        there = any(good_node(after, n.id) and node_matches(constraints, n) for n in after.nodes.values())
-        followed = any(
+        has_node = any(
+            schedulable(after, n.id) and node_matches(constraints, n) for n in after.nodes.values()
+        )
+        replaced = any(
             live(t) and running(t) and slot_of(t) == slot_of(new) for t in after.by_service()[service.id]
         )
-        require(there or followed, f"stopped for a task that no node takes ({constraints}): {show(new)}")
+        require(has_node or replaced, f"stopped for a task that no node takes ({constraints}): {show(new)}")
 
 
-def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world: World, now: float) -> None:
+def _check_starts_after_predecessor(
+    old: Task | None, new: Task, siblings: list[Task], world: World, now: float
+) -> None:
     """A task does not start while a stopping task of its slot may still be running, unless that task's stop has timed
     out."""
     started = new.desired_state in (TaskState.RUNNING, TaskState.COMPLETE)
@@ -530,16 +550,21 @@ def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world
         return
     if now - max(new.meta.created_at, new.not_before) >= STOP_TIMEOUT:
         return
-    for mate in mates:
-        if slot_of(mate) != slot_of(new) or mate.id == new.id or wanted(mate) or not _holds(mate):
+    for sibling in siblings:
+        if (
+            slot_of(sibling) != slot_of(new)
+            or sibling.id == new.id
+            or wanted(sibling)
+            or not _holds_resources(sibling)
+        ):
             continue
-        node = world.nodes.get(mate.node_id)
-        if mate.job_iteration != new.job_iteration or node is None or node.status.state == NodeState.DOWN:
+        node = world.nodes.get(sibling.node_id)
+        if sibling.job_iteration != new.job_iteration or node is None or node.status.state == NodeState.DOWN:
             continue
-        raise Violated(f"{show(new)} starts beside {show(mate)}")
+        raise Violated(f"{show(new)} starts beside {show(sibling)}")
 
 
-def _completed_with_reason(old: Service, new: Service, tasks: list[Task]) -> None:
+def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -> None:
     """An update with more failures than it allows does not end as completed."""
     before, status = old.update_status, new.update_status
     if status is None or status.state != "completed" or before is None or before.state != "updating":
@@ -566,7 +591,7 @@ def _completed_with_reason(old: Service, new: Service, tasks: list[Task]) -> Non
     )
 
 
-def _dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], after: World) -> None:
+def _check_dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], after: World) -> None:
     """No task starts before its dependencies are met."""
     for old, new in changed.values():
         if not isinstance(new, Task) or new.desired_state not in (TaskState.RUNNING, TaskState.COMPLETE):
@@ -582,16 +607,18 @@ def _dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], af
             if other.spec.mode.kind == "replicated" and not other.replicas:
                 continue
             # A dependency that was met may end in the same commit.
-            were = [old for old, _ in changed.values() if isinstance(old, Task)]
-            mates = [t for t in (*after.tasks.values(), *were) if t.service_id == other.id]
+            before_commit = [old for old, _ in changed.values() if isinstance(old, Task)]
+            siblings = [t for t in (*after.tasks.values(), *before_commit) if t.service_id == other.id]
             if dep.condition == "service_completed_successfully":
-                met = any(t.status.state == TaskState.COMPLETE for t in mates)
+                met = any(t.status.state == TaskState.COMPLETE for t in siblings)
                 # A cron job's next run was due: the task has completed and left the history in this commit.
-                met = met or bool(other.spec.cron and any(live(t) and t.id not in after.tasks for t in mates))
+                met = met or bool(
+                    other.spec.cron and any(live(t) and t.id not in after.tasks for t in siblings)
+                )
             else:
-                met = any(running(t) and wanted(t) for t in mates)
+                met = any(running(t) and wanted(t) for t in siblings)
                 if dep.condition == "service_started":
-                    met = met or any(_started(t) for t in mates)
+                    met = met or any(_started(t) for t in siblings)
             require(met or not dep.required, f"started before {dep.service} ({dep.condition}): {show(new)}")
 
 
@@ -618,7 +645,7 @@ def check_converged(world: World) -> None:
         if service.spec.mode.kind.endswith("job"):
             check_job(service, tasks, world)
         elif image.startswith(("ok", "slow")) and not service.spec.depends_on:
-            _service_converged(service, tasks, world)
+            _check_service_converged(service, tasks, world)
         status = service.update_status
         require(
             status is None or status.state not in ("updating", "rollback_started") or _may_hang(service),
@@ -631,13 +658,13 @@ def _may_hang(service: Service) -> bool:
     return bool(service.spec.depends_on) or not service.spec.task.container.image.startswith(("ok", "slow"))
 
 
-def _service_converged(service: Service, tasks: list[Task], world: World) -> None:
+def _check_service_converged(service: Service, tasks: list[Task], world: World) -> None:
     up = [t for t in tasks if live(t)]
     name = service.spec.name
     paused = service.update_status is not None and "paused" in service.update_status.state
     pending = [t for t in up if not running(t)]
     require(
-        not pending or paused or all(no_room(t) for t in pending),
+        not pending or paused or all(unplaceable(t) for t in pending),
         f"{name} does not run: {[show(t) + ' ' + t.status.err for t in pending]}",
     )
     by_slot = Counter(slot_of(t) for t in up if running(t))
@@ -646,18 +673,18 @@ def _service_converged(service: Service, tasks: list[Task], world: World) -> Non
         want = {
             n.id
             for n in world.nodes.values()
-            if good_node(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
+            if schedulable(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
         }
-        if most := service.spec.task.restart.max_attempts:
-            want -= {t.node_id for t in tasks if t.restarts >= most} - {t.node_id for t in up}
+        if max_attempts := service.spec.task.restart.max_attempts:
+            want -= {t.node_id for t in tasks if t.restarts >= max_attempts} - {t.node_id for t in up}
         require({t.node_id for t in up} == want, f"{name} is on {sorted(t.node_id for t in up)}, not {want}")
     else:
         slots = {t.slot for t in up}
-        ended_for_good = (
+        restarts_limited = (
             service.spec.task.restart.condition != "any" or service.spec.task.restart.max_attempts
         )
         require(
-            len(slots) == service.replicas or bool(ended_for_good),
+            len(slots) == service.replicas or bool(restarts_limited),
             f"{name} has {len(slots)} slots up of {service.replicas}",
         )
     if not paused and not pending:
@@ -666,7 +693,7 @@ def _service_converged(service: Service, tasks: list[Task], world: World) -> Non
             require(same, f"{name} is to run {service.spec.task.container.image}: {show(task)}")
 
 
-def no_room(task: Task) -> bool:
+def unplaceable(task: Task) -> bool:
     return task.status.state <= TaskState.PENDING and task.status.reason is not None
 
 
@@ -678,7 +705,7 @@ def check_job(service: Service, tasks: list[Task], world: World) -> None:
     restart = service.spec.task.restart
     if restart.condition == "none" or restart.max_attempts:
         return
-    if any(live(t) and no_room(t) for t in tasks) or service.spec.depends_on:
+    if any(live(t) and unplaceable(t) for t in tasks) or service.spec.depends_on:
         return
     if service.spec.mode.kind == "replicated-job":
         require(
@@ -689,6 +716,6 @@ def check_job(service: Service, tasks: list[Task], world: World) -> None:
         want = {
             n.id
             for n in world.nodes.values()
-            if good_node(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
+            if schedulable(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
         }
         require(want <= {t.node_id for t in done}, f"{service.spec.name} has not completed on {want}")

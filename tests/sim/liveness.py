@@ -26,29 +26,29 @@ from tests.sim.invariants import (
     Violated,
     World,
     check_job,
-    good_node,
     live,
-    no_room,
     require,
     running,
+    schedulable,
     show,
     slot_of,
+    unplaceable,
     wanted,
 )
 
-PATIENCE = 1600.0
+PROGRESS_TIMEOUT = 1600.0
 """The virtual seconds within which a cluster with dead nodes must progress as far as it can."""
-LOOK = 11.0
+CHECK_INTERVAL = 11.0
 REQUESTS: tuple[faults.Step, ...] = (
     faults.deploy,
     faults.change_image,
     faults.change_image,
     faults.scale,
-    faults.force,
+    faults.force_update,
     faults.roll_back,
     faults.remove_service,
     faults.remove_stack,
-    faults.availability,
+    faults.change_availability,
     faults.constrain,
 )
 
@@ -60,58 +60,58 @@ async def lose_drain_target(sim: SimCluster) -> None:
         await faults.change_image(sim)
         return
     home = sim.rng.choice(volumes).node_id
-    sim.say(f"node {home} drain")
-    await sim.submit(lambda tx: faults.make_available(tx, home, "drain"))
+    sim.record(f"node {home} drain")
+    await sim.submit(lambda tx: faults.set_availability(tx, home, "drain"))
     eligible_targets = {v.move.to for v in sim.server.world.volumes.values() if v.move and v.node_id == home}
     for node_id in sorted(eligible_targets - sim.dead):
         if len(sim.agents) - len(sim.dead) > 1:
-            die(sim, node_id)
+            kill_node(sim, node_id)
 
 
-def die(sim: SimCluster, node_id: str) -> None:
-    sim.say(f"node {node_id} dies for long")
+def kill_node(sim: SimCluster, node_id: str) -> None:
+    sim.record(f"node {node_id} dies for long")
     sim.dead.add(node_id)
     sim.agents[node_id].crash()
 
 
-async def endure(sim: SimCluster) -> None:
+async def run_with_lasting_faults(sim: SimCluster) -> None:
     """Kill some nodes for a long time while users keep sending requests, and check that each request finishes."""
     nodes = sorted(sim.agents)
     for node_id in sim.rng.sample(nodes, min(sim.rng.choice((0, 1, 1, 2)), len(nodes) - 1)):
-        die(sim, node_id)
+        kill_node(sim, node_id)
     for _ in range(3):
         await sim.rng.choice((*REQUESTS, lose_drain_target))(sim)
         sim.raise_errors()
         await asyncio.sleep(sim.rng.choice((0.0, 2.0, 40.0)))
     if sim.rng.random() < 0.3:
-        await faults.depose(sim)
-    sim.say("the users wait")
-    commands = Commands(sim)
-    deadline = asyncio.get_running_loop().time() + PATIENCE
+        await faults.depose_leader(sim)
+    sim.record("the users wait")
+    commands = WaitingCommands(sim)
+    deadline = asyncio.get_running_loop().time() + PROGRESS_TIMEOUT
     while True:
-        await asyncio.sleep(LOOK)
+        await asyncio.sleep(CHECK_INTERVAL)
         sim.raise_errors()
         try:
-            commands.look()
-            check_possible(sim.server.world)
+            commands.poll()
+            check_progress(sim.server.world)
             return
         except Violated:
             if asyncio.get_running_loop().time() > deadline:
                 raise
         if sim.rng.random() < 0.05:
-            await faults.depose(sim)
+            await faults.depose_leader(sim)
 
 
 @dataclass(slots=True)
-class Commands:
+class WaitingCommands:
     """A command for each service that waits until it has converged, as `service update` does."""
 
     sim: SimCluster
-    patience: dict[str, ProgressDeadline] = field(default_factory=dict[str, ProgressDeadline])
+    deadlines: dict[str, ProgressDeadline] = field(default_factory=dict[str, ProgressDeadline])
     ended: dict[str, str] = field(default_factory=dict[str, str])
     """How each service's command ended."""
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Let each command check its service. Raises Violated if one is still waiting, or fails although the service is
         healthy."""
         world, now = self.sim.server.world, self.sim.clock.now()
@@ -119,8 +119,8 @@ class Commands:
         by_service = world.by_service()
         for service in list(world.services.values()):
             found = assess(service, by_service.get(service.id, ()), now, known)
-            patience = self.patience.setdefault(service.id, ProgressDeadline(now))
-            reason = patience.over([found], [service], now)
+            deadline = self.deadlines.setdefault(service.id, ProgressDeadline(now))
+            reason = deadline.over([found], [service], now)
             if found.verdict != "going" or reason or found.works:
                 self.ended.setdefault(service.id, reason or found.verdict)
             if _matches_spec(service, by_service.get(service.id, ()), world):
@@ -132,12 +132,12 @@ class Commands:
             require(service.id in self.ended, f"the command for {service.spec.name} waits for ever")
 
 
-def _target(service: Service, world: World) -> int:
+def _desired_count(service: Service, world: World) -> int:
     """Return the number of tasks that a replicated or global service should have now."""
     if service.spec.mode.kind == "replicated":
         return service.replicas
     constraints = service.spec.task.placement.constraints
-    return sum(good_node(world, n.id) and node_matches(constraints, n) for n in world.nodes.values())
+    return sum(schedulable(world, n.id) and node_matches(constraints, n) for n in world.nodes.values())
 
 
 def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool:
@@ -148,23 +148,28 @@ def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool
         return False
     up = [task for task in tasks if live(task)]
     if service.spec.mode.kind == "global":
-        if any(_paused(t, world) and not running(t) and not _left(t, service, world) for t in up):
+        if any(
+            _on_paused_node(t, world) and not running(t) and not _stuck_on_old_spec(t, service, world)
+            for t in up
+        ):
             return False  # it is on its way there
-        up = [task for task in up if not _paused(task, world)]  # tasks on a paused node stay unchanged
+        up = [
+            task for task in up if not _on_paused_node(task, world)
+        ]  # tasks on a paused node stay unchanged
     return (
-        len(up) == _target(service, world)
-        and all(running(t) and (good_node(world, t.node_id) or _paused(t, world)) for t in up)
+        len(up) == _desired_count(service, world)
+        and all(running(t) and (schedulable(world, t.node_id) or _on_paused_node(t, world)) for t in up)
         and all(t.spec.container == service.spec.task.container for t in up)
-        and not any(not wanted(t) and alive(t.status.state) and good_node(world, t.node_id) for t in tasks)
+        and not any(not wanted(t) and alive(t.status.state) and schedulable(world, t.node_id) for t in tasks)
     )
 
 
-def _paused(task: Task, world: World) -> bool:
+def _on_paused_node(task: Task, world: World) -> bool:
     node = world.nodes.get(task.node_id)
     return node is not None and node.status.state == NodeState.READY and node.spec.availability == "pause"
 
 
-def check_possible(world: World) -> None:
+def check_progress(world: World) -> None:
     """Check that everything that does not need a dead node has happened."""
     by_service = world.by_service()
     for network in world.networks.values():
@@ -185,17 +190,17 @@ def check_possible(world: World) -> None:
         tasks = by_service.get(service.id, [])
         if service.spec.mode.kind.endswith("job"):
             check_job(service, tasks, world)
-        elif _lasts(service):
-            _updated(service, tasks, world)
-            _there(service, tasks, world)
+        elif _stays_up(service):
+            _check_update_finished(service, tasks, world)
+            _check_slots_filled(service, tasks, world)
 
 
-def _lasts(service: Service) -> bool:
+def _stays_up(service: Service) -> bool:
     """Whether its containers start and stay up."""
     return service.spec.task.container.image.startswith(("ok", "slow"))
 
 
-def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
+def _check_update_finished(service: Service, tasks: Sequence[Task], world: World) -> None:
     """Check that the service's update has ended, or waits for a missing dependency."""
     name, status = service.spec.name, service.update_status
     if not _may_start(service, world):
@@ -207,7 +212,7 @@ def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
         return
     served = {slot_of(t) for t in tasks if live(t) and running(t)}
     if "paused" in state and any(
-        t.rollout in ("replacing", "failed") and live(t) and no_room(t) and slot_of(t) not in served
+        t.rollout in ("replacing", "failed") and live(t) and unplaceable(t) and slot_of(t) not in served
         for t in tasks
     ):
         return  # another slot took the place that was made for it, and no more slots may be without a task
@@ -215,7 +220,7 @@ def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
     require(not held_up, f"{name} is {state or 'at rest'} ({message}), and kept {[show(t) for t in held_up]}")
 
 
-def _there(service: Service, tasks: Sequence[Task], world: World) -> None:
+def _check_slots_filled(service: Service, tasks: Sequence[Task], world: World) -> None:
     """Check that each slot has a running task, or a pending task with a reason."""
     status, restart = service.update_status, service.spec.task.restart
     paused = status is not None and "paused" in status.state
@@ -228,27 +233,29 @@ def _there(service: Service, tasks: Sequence[Task], world: World) -> None:
     else:
         constraints = service.spec.task.placement.constraints
         nodes = {
-            n.id for n in world.nodes.values() if good_node(world, n.id) and node_matches(constraints, n)
+            n.id for n in world.nodes.values() if schedulable(world, n.id) and node_matches(constraints, n)
         }
         missing = nodes - {task.node_id for task in up}
         require(not missing, f"{service.spec.name} is not on {sorted(missing)}")
     waiting = [
-        task for task in up if not running(task) and not no_room(task) and not _left(task, service, world)
+        task
+        for task in up
+        if not running(task) and not unplaceable(task) and not _stuck_on_old_spec(task, service, world)
     ]
     require(not waiting, f"{service.spec.name} waits for nothing: {[show(t) for t in waiting]}")
 
 
-def _left(task: Task, service: Service, world: World) -> bool:
+def _stuck_on_old_spec(task: Task, service: Service, world: World) -> bool:
     """Return whether the task has an old spec, and its node cannot run a replacement with the current spec."""
-    return _paused(task, world) and task.spec.container != service.spec.task.container
+    return _on_paused_node(task, world) and task.spec.container != service.spec.task.container
 
 
 def _may_start(service: Service, world: World) -> bool:
     """Return whether all dependencies are clearly met: by running tasks of the current spec, or by a completed job."""
-    return all(_met(dependency, world) for dependency in service.spec.depends_on)
+    return all(_dependency_met(dependency, world) for dependency in service.spec.depends_on)
 
 
-def _met(dependency: Dependency, world: World) -> bool:
+def _dependency_met(dependency: Dependency, world: World) -> bool:
     other = next((s for s in world.services.values() if s.spec.name == dependency.service), None)
     if other is None:
         return not dependency.required
@@ -261,7 +268,7 @@ def _met(dependency: Dependency, world: World) -> bool:
             t.slot for t in tasks if t.job_iteration == iteration and t.status.state == TaskState.COMPLETE
         }
         return len(done) == other.spec.mode.total_completions
-    if other.spec.mode.kind.endswith("job") or not _lasts(other):
+    if other.spec.mode.kind.endswith("job") or not _stays_up(other):
         return False
     status = other.update_status
     at_rest = status is None or status.state == "completed"
@@ -275,7 +282,7 @@ def _replaceable(task: Task, service: Service, world: World) -> bool:
         return False
     had, wants = task.spec.resources.reservations, service.spec.task.resources.reservations
     return (
-        good_node(world, task.node_id)
+        schedulable(world, task.node_id)
         and node_matches(service.spec.task.placement.constraints, world.nodes[task.node_id])
         and wants.memory <= had.memory
         and wants.nano_cpus <= had.nano_cpus

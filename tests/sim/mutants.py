@@ -111,7 +111,7 @@ def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_firs
     slots.release(context, slot)
 
 
-def _almost_anything(task: Task) -> bool:
+def _reap_unless_preparing(task: Task) -> bool:
     return task.status.state != TaskState.PREPARING
 
 
@@ -120,7 +120,7 @@ def _latest_report(old: TaskStatus, new: TaskStatus) -> TaskStatus:
     return new
 
 
-def _whatever_its_availability(node: Node, service: Service) -> bool:
+def _ignore_availability(node: Node, service: Service) -> bool:
     return node.status.state == NodeState.READY and node_matches(
         service.spec.task.placement.constraints, node
     )
@@ -147,7 +147,7 @@ MUTANTS: dict[str, Bug] = {
     ),
     "an update forgets the slots it did not get to": _set(update, "_outdated", _always(False)),
     "depends_on is not waited for": _set(slots, "unmet", _always(None)),
-    "running tasks are reaped": _set(reaper, "reapable", _almost_anything),
+    "running tasks are reaped": _set(reaper, "reapable", _reap_unless_preparing),
     "history is kept for ever": _set(reaper, "_reap_slot", _always([])),
     "a removed service's tasks are left": _set(reaper, "_dismiss_service", _always([])),
     "a job forgets the slots that wait for their delay": _set(jobs_state, "_delayed", _always(False)),
@@ -179,16 +179,14 @@ MUTANTS: dict[str, Bug] = {
     "an update stops what nothing can follow": _set(capacity.CapacityCheck, "without", _always(None)),
     "an update that was paused for want of a place stays so": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),
-    "a command waits for nodes that are paused": _set(
-        progress, "takes_new_tasks", _whatever_its_availability
-    ),
+    "a command waits for nodes that are paused": _set(progress, "takes_new_tasks", _ignore_availability),
     "a volume waits for the node that it was to move to": _set(
         volume_migration, "_abandon_reason", _always("")
     ),
 }
 """Name of the bug: how it is patched in."""
 
-RARE: dict[str, int] = {
+KNOWN_SEEDS: dict[str, int] = {
     "a new leader looks at nothing": 20,
     "global services stay where they do not fit any more": 69,
     "a command has its own idea of what is up to date": 34,
@@ -204,9 +202,9 @@ RARE: dict[str, int] = {
 because the managers have changed, all other seeds are tried."""
 
 
-def hunt(name: str, seeds: Sequence[int]) -> Outcome | None:
+def find_failure(name: str, seeds: Sequence[int]) -> Outcome | None:
     """The first history that fails with the bug, or None."""
-    rare = [RARE[name]] if name in RARE else []
+    rare = [KNOWN_SEEDS[name]] if name in KNOWN_SEEDS else []
     with ExitStack() as stack:
         MUTANTS[name](stack)
         for seed in (*rare, *seeds):
@@ -225,7 +223,7 @@ def main() -> int:
     for name in MUTANTS:
         if options.only not in name:
             continue
-        outcome = hunt(name, range(options.seeds))
+        outcome = find_failure(name, range(options.seeds))
         if outcome is None:
             survivors.append(name)
         found = f"seed {outcome.seed}: {str(outcome.error)[:90]}" if outcome else "SURVIVES"

@@ -10,12 +10,12 @@ from collections.abc import Iterator
 import pytest
 
 from tests.sim.history import play
-from tests.sim.mutants import MUTANTS, hunt
+from tests.sim.mutants import MUTANTS, find_failure
 from tests.sim.pool import Pool
 
 HISTORIES = 1_000
 """The number of histories in CI, in addition to the few in the fast tests. `make sim` runs more."""
-HUNTS = 6
+MUTANTS_PER_TEST = 6
 """The number of bugs that one test searches for. All at once would exceed a test's time limit on a busy machine."""
 
 
@@ -23,11 +23,11 @@ HUNTS = 6
 def test_histories_keep_the_invariants(first: int) -> None:
     for seed in range(first, first + 3):
         outcome = play(seed)
-        assert outcome.error is None, outcome.story()
+        assert outcome.error is None, outcome.failure_report()
         assert outcome.commits > 10
 
 
-RARE = {
+REGRESSION_SEEDS = {
     729: "the only node for a stop-first successor is paused while the successor is being prepared",
     506199: "a slot has waited long enough to leave its volume, which is on its way",
     509421: "a paused update stops a task to make room for its successor",
@@ -41,10 +41,10 @@ RARE = {
 }
 
 
-@pytest.mark.parametrize("seed", RARE)
+@pytest.mark.parametrize("seed", REGRESSION_SEEDS)
 def test_rare_histories(seed: int) -> None:
     outcome = play(seed)
-    assert outcome.error is None, f"{RARE[seed]}\n{outcome.story()}"
+    assert outcome.error is None, f"{REGRESSION_SEEDS[seed]}\n{outcome.failure_report()}"
 
 
 def test_a_seed_determines_its_history() -> None:
@@ -55,12 +55,12 @@ def test_a_seed_determines_its_history() -> None:
 
 def test_a_bug_is_found_and_replays() -> None:
     bug = "running tasks are reaped"
-    found = hunt(bug, range(10))
+    found = find_failure(bug, range(10))
     assert found is not None
-    again = hunt(bug, [found.seed])
+    again = find_failure(bug, [found.seed])
     assert again is not None
     assert str(again.error) == str(found.error)
-    assert f"--seed {found.seed}" in found.story()
+    assert f"--seed {found.seed}" in found.failure_report()
 
 
 @pytest.fixture(scope="module")
@@ -73,12 +73,12 @@ def pool() -> Iterator[Pool]:
 @pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 200))
 def test_many_histories(pool: Pool, first: int) -> None:
     for outcome in pool.play(range(first, first + 200)):
-        assert outcome.error is None, outcome.story()
+        assert outcome.error is None, outcome.failure_report()
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", range(0, len(MUTANTS), HUNTS))
+@pytest.mark.parametrize("first", range(0, len(MUTANTS), MUTANTS_PER_TEST))
 def test_every_bug_is_found(pool: Pool, first: int) -> None:
     """None of the bugs of `tests.sim.mutants`, patched in one at a time, survives 300 histories."""
-    hunts = pool.hunt(list(MUTANTS)[first : first + HUNTS], range(300))
-    assert [name for name, found in hunts.items() if found.result() is None] == []
+    searches = pool.find_failures(list(MUTANTS)[first : first + MUTANTS_PER_TEST], range(300))
+    assert [name for name, found in searches.items() if found.result() is None] == []

@@ -51,7 +51,7 @@ NODE = "n" * 25
 
 
 @dataclass
-class Played:
+class AgentScript:
     """The agents' scripted replies, and the requests that they received."""
 
     logs: list[LogMessage] = field(default_factory=list[LogMessage])
@@ -63,10 +63,10 @@ class Played:
     exec_code: int = 0
 
 
-class PlayedControl(Control):
+class ScriptedControl(Control):
     """The control service with scripted agents."""
 
-    played: Played
+    played: AgentScript
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
         for message in _tails(self.played.logs, request):
@@ -128,7 +128,7 @@ class CliManager:
         """With `live`, the reconcilers run too. Otherwise `objects` stay unchanged."""
         self._objects = objects
         self.run_dir = run_dir
-        self.played = Played()
+        self.played = AgentScript()
         self._live = live
         self._node_id = node_id
         self._ready = threading.Event()
@@ -170,13 +170,13 @@ class CliManager:
             await store.commit(
                 [Put(replace(each, meta=replace(each.meta, version=0))) for each in self._objects]
             )
-        rooms = (*reconcilers({}), Allocator(()), Scheduler()) if self._live else ()
-        controller = self._controller = Controller(store, State(ids), rooms, clock)
+        all_reconcilers = (*reconcilers({}), Allocator(()), Scheduler()) if self._live else ()
+        controller = self._controller = Controller(store, State(ids), all_reconcilers, clock)
         broker = LogBroker(ids)
         dispatcher = self._dispatcher = Dispatcher(
             controller, Tracker(), broker, clock, ids, lambda: (), _same
         )
-        control = PlayedControl(
+        control = ScriptedControl(
             controller, dispatcher, broker, Builder(check_network, _same, _same), clock, _facts(self._node_id)
         )
         control.played = self.played

@@ -27,7 +27,7 @@ NOUNS = (
     "context",
     "system",
 )
-ALONE = (
+TOP_LEVEL = (
     *("build", "events", "exec", "history", "images", "info", "inspect", "kill", "load", "login", "logout"),
     *("logs", "ps", "pull", "push", "rmi", "save", "stats", "tag", "version"),
 )
@@ -82,7 +82,9 @@ def command(*path: str) -> dict[str, Any]:
 
 
 def record() -> dict[str, Any]:
-    paths = [(noun, verb) for noun in NOUNS for verb in _commands(_help(noun))] + [(each,) for each in ALONE]
+    paths = [(noun, verb) for noun in NOUNS for verb in _commands(_help(noun))] + [
+        (each,) for each in TOP_LEVEL
+    ]
     version = subprocess.run(
         ["docker", "--version"], capture_output=True, text=True, check=True
     ).stdout.strip()

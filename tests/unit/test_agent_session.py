@@ -54,9 +54,9 @@ class Manager:
     inputs: int = 0
     registering: Callable[[], None] = lambda: None
     """Called while a node registers."""
-    told: list[str] = field(default_factory=list[str])
+    issuers: list[str] = field(default_factory=list[str])
     """The certificate issuers that nodes have reported."""
-    goodbyes: list[str] = field(default_factory=list[str])
+    shutdown_notices: list[str] = field(default_factory=list[str])
     """The shutdown notices that nodes have sent."""
     changed: asyncio.Condition = field(default_factory=asyncio.Condition)
 
@@ -73,11 +73,11 @@ class Manager:
             self.empty -= 1
             return
         self.sessions += 1
-        self.told.append(request.description.certificate_issuer)
+        self.issuers.append(request.description.certificate_issuer)
         self.descriptions.append(request.description)
         self.registering()
         if request.going_down:
-            self.goodbyes.append("going down")
+            self.shutdown_notices.append("going down")
         yield SessionMessage(
             session_id=str(self.sessions),
             heartbeat_period=0.05,
@@ -122,8 +122,8 @@ class Manager:
         await self.answers.put(None)
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
-        assert self.goodbyes, "a session ends without leaving the cluster"
-        self.goodbyes.append("left")
+        assert self.shutdown_notices, "a session ends without leaving the cluster"
+        self.shutdown_notices.append("left")
         return Empty()
 
     async def fetch_image(self, request: Any, peer: Peer) -> AsyncIterator[Any]:
@@ -287,12 +287,12 @@ async def test_a_machine_that_shuts_down_notifies_the_manager_and_does_not_recon
     async with agent(Manager(), tmp_path, monkeypatch) as rig:
         await rig.worker.applied.get()
         await rig.session.announce_shutdown()
-        assert (rig.manager.sessions, rig.manager.goodbyes) == (2, ["going down"])
+        assert (rig.manager.sessions, rig.manager.shutdown_notices) == (2, ["going down"])
         rig.outbox.put(TaskStatusUpdate(task_id="t1", status=TaskStatus(state=TaskState.SHUTDOWN)))
         await rig.session.leave()
         assert "t1" in [u.task_id for u in rig.manager.reports]
         await rig.run
-        assert (rig.manager.sessions, rig.manager.goodbyes) == (2, ["going down", "left"])
+        assert (rig.manager.sessions, rig.manager.shutdown_notices) == (2, ["going down", "left"])
 
 
 async def test_a_description_that_changes_during_registration_is_reported_afterwards(
@@ -311,7 +311,7 @@ async def test_a_description_that_changes_during_registration_is_reported_afterw
 
         manager.registering = renewed
         await manager.until(lambda: manager.sessions == 2)
-        assert manager.told == ["old", "new"]
+        assert manager.issuers == ["old", "new"]
         await rig.worker.applied.get()
         assert rig.session.reported == NodeDescription(certificate_issuer="new")
 
@@ -349,14 +349,14 @@ async def test_a_gap_in_the_assignments_begins_a_new_session(
 async def test_tables_are_acknowledged_on_request_once_they_are_applied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told = (
+    messages = (
         Assignments(),
         Assignments(complete=False, sequence=1, acknowledge=1),
         Assignments(complete=False, sequence=2, acknowledge=2, removed_networks=("stuck",)),
         Assignments(complete=False, sequence=3),
         Assignments(complete=False, sequence=4, acknowledge=4),
     )
-    async with agent(Manager(assignments=told), tmp_path, monkeypatch) as rig:
+    async with agent(Manager(assignments=messages), tmp_path, monkeypatch) as rig:
         await rig.manager.until(lambda: 4 in rig.manager.applied)
         assert rig.manager.applied == [1, 4]
 

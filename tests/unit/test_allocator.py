@@ -216,8 +216,8 @@ def test_a_removed_network_is_deleted_once_it_is_unused(holder: str) -> None:
 
 def test_new_tasks_get_addresses_and_become_pending() -> None:
     rounds = start(network("net"))
-    wish = NetworkAttachmentSpec(target="net", aliases=("api", "web1"))
-    web = service("web", networks=[wish])
+    requested = NetworkAttachmentSpec(target="net", aliases=("api", "web1"))
+    web = service("web", networks=[requested])
     rounds.put(web, *new(web, 2))
     first, second = rounds.tasks(web)
     assert (first.status.state, first.status.message) == (TaskState.PENDING, PENDING_MESSAGE)
@@ -357,8 +357,8 @@ def test_ranges_and_reserved_addresses() -> None:
 
 def test_a_requested_mac_address_is_used() -> None:
     rounds = start(network("net"))
-    wish = NetworkAttachmentSpec(target="net", mac_address="02:00:00:00:00:07")
-    db = service("db", networks=[wish])
+    requested = NetworkAttachmentSpec(target="net", mac_address="02:00:00:00:00:07")
+    db = service("db", networks=[requested])
     rounds.put(db, *new(db, 1))
     assert rounds.tasks(db)[0].networks[0].mac_address == "02:00:00:00:00:07"
 
@@ -428,9 +428,9 @@ def test_adding_or_removing_a_network_changes_only_its_own_virtual_ip() -> None:
     rounds.put(web)
 
     def on(*targets: str) -> Service:
-        wishes = tuple(NetworkAttachmentSpec(target=target) for target in targets)
+        requested = tuple(NetworkAttachmentSpec(target=target) for target in targets)
         return rounds.update(
-            web, lambda s: replace(s, spec=replace(s.spec, task=replace(s.spec.task, networks=wishes)))
+            web, lambda s: replace(s, spec=replace(s.spec, task=replace(s.spec.task, networks=requested)))
         )
 
     on("net", "two")

@@ -21,7 +21,7 @@ from node_agent.archive.streams import receive_archive
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
 from pyswarm.errors import Invalid, NotFound
 
-MUCH = bytes(range(256)) * 3_000
+LARGE_BODY = bytes(range(256)) * 3_000
 Agent = Callable[[Path], Awaitable[None]]
 
 
@@ -80,12 +80,12 @@ async def test_the_response_body_is_what_the_agent_writes(
 ) -> None:
     async def agent(path: Path) -> None:
         _, writer = await asyncio.open_unix_connection(path)
-        writer.write(MUCH)
+        writer.write(LARGE_BODY)
         await writer.drain()
         writer.close()
 
     async with served(tmp_path, agent, monkeypatch) as client:
-        assert await (await client.get("/")).read() == MUCH
+        assert await (await client.get("/")).read() == LARGE_BODY
 
 
 async def test_the_agent_reads_what_was_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -96,8 +96,8 @@ async def test_the_agent_reads_what_was_sent(tmp_path: Path, monkeypatch: pytest
         got = await asyncio.to_thread(taken, path)
 
     async with served(tmp_path, agent, monkeypatch) as client:
-        assert (await client.put("/", data=MUCH)).status == 200
-    assert got == MUCH
+        assert (await client.put("/", data=LARGE_BODY)).status == 200
+    assert got == LARGE_BODY
 
 
 async def test_the_agents_error_is_returned_to_the_client(
@@ -109,7 +109,7 @@ async def test_the_agents_error_is_returned_to_the_client(
         raise Invalid("the disk is full")
 
     async with served(tmp_path, agent, monkeypatch) as client:
-        for answer in (await client.put("/", data=MUCH), await client.get("/")):
+        for answer in (await client.put("/", data=LARGE_BODY), await client.get("/")):
             assert (answer.status, await answer.text()) == (400, "the disk is full")
 
 
@@ -186,7 +186,7 @@ def in_chunks(data: bytes, size: int) -> bytes:
 @pytest.mark.parametrize("size", [100, 32768, 10**6])
 @pytest.mark.parametrize("cut", [0, 1, 9, 110, 111, 70_000, -3])
 async def test_the_helper_continues_reading_where_the_server_stopped(tmp_path, monkeypatch, size, cut):
-    body = in_chunks(MUCH, size)
+    body = in_chunks(LARGE_BODY, size)
     async with uploading(tmp_path, monkeypatch) as it:
         it.writer.write(b"HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")  # docker cp starts with a HEAD request
         await it.reader.readuntil(b"\r\n\r\n")
@@ -196,7 +196,7 @@ async def test_the_helper_continues_reading_where_the_server_stopped(tmp_path, m
         it.writer.write(body[cut:])
         head = await it.reader.readuntil(b"\r\n\r\n")
     assert head.startswith(b"HTTP/1.1 200") and b"Connection: close" in head
-    assert it.got == [MUCH]
+    assert it.got == [LARGE_BODY]
 
 
 async def test_a_fully_buffered_body_keeps_the_connection_open(tmp_path, monkeypatch):
@@ -209,9 +209,9 @@ async def test_a_fully_buffered_body_keeps_the_connection_open(tmp_path, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("rest", "said"), [(b"5\r\nab", b"has disconnected"), (b"-5\r\n", b"is not valid chunked encoding")]
+    ("rest", "expected"), [(b"5\r\nab", b"has disconnected"), (b"-5\r\n", b"is not valid chunked encoding")]
 )
-async def test_a_truncated_body_is_an_error(tmp_path, monkeypatch, rest, said):
+async def test_a_truncated_body_is_an_error(tmp_path, monkeypatch, rest, expected):
     async with uploading(tmp_path, monkeypatch) as it:
         it.writer.write(HEAD + b"2\r\nab\r\n")
         it.go.set()
@@ -219,4 +219,4 @@ async def test_a_truncated_body_is_an_error(tmp_path, monkeypatch, rest, said):
         it.writer.write(rest)
         it.writer.write_eof()
         await it.reader.read()
-    assert said in it.got[0]
+    assert expected in it.got[0]

@@ -45,7 +45,7 @@ from pyswarm.transport import wire
 from tests.unit.rounds import Rounds, network, node, service, tasks_of
 
 HTTP = PortConfig(target_port=8000, published_port=80)
-NEEDY = ContainerSpec(
+WITH_DEPENDENCIES = ContainerSpec(
     image="app",
     hostname="apphost",
     secrets=(FileReference(source_id="sec"),),
@@ -54,7 +54,7 @@ NEEDY = ContainerSpec(
 )
 
 
-class Cell:
+class TrackedCluster:
     """A three-node cluster with a tracker of its assignments."""
 
     def __init__(self, *, nodes: str = "abc", spec: ClusterSpec | None = None) -> None:
@@ -79,7 +79,7 @@ class Cell:
         self.rounds.put(owner, *tasks)
         return self.rounds.tasks(owner)
 
-    def told(self, node_id: str) -> Assignments:
+    def assignments_of(self, node_id: str) -> Assignments:
         return assignments_for(self.rounds.view, node_id)
 
     def open(self, *node_ids: str) -> None:
@@ -98,28 +98,28 @@ class Cell:
         return deltas
 
 
-def table(told: Assignments, net: str) -> NetworkTable:
-    return next(t for t in told.networks if t.network.id == net)
+def table(assigned: Assignments, net: str) -> NetworkTable:
+    return next(t for t in assigned.networks if t.network.id == net)
 
 
-def member(told: Assignments, net: str, task: Task) -> Member:
-    return next(m for m in table(told, net).members if m.task_id == task.id)
+def member(assigned: Assignments, net: str, task: Task) -> Member:
+    return next(m for m in table(assigned, net).members if m.task_id == task.id)
 
 
 # ------------------------------------------------------------------------------------------ complete sets
 
 
 def test_a_node_gets_only_its_own_tasks_and_their_dependencies() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
-    told = cell.told("a")
-    assert [t.id for t in told.tasks] == [task.id]
-    assert [s.id for s in told.secrets] == ["sec"]
-    assert told.secrets[0].spec.data == b"s3cret"
-    assert [c.id for c in told.configs] == ["conf-id"]
-    assert [v.id for v in told.volumes] == ["vol-id"]
-    assert [t.network.id for t in told.networks] == ["net"]
-    assert cell.told("b") == Assignments(complete=True, ingress=())
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
+    assigned = cluster.assignments_of("a")
+    assert [t.id for t in assigned.tasks] == [task.id]
+    assert [s.id for s in assigned.secrets] == ["sec"]
+    assert assigned.secrets[0].spec.data == b"s3cret"
+    assert [c.id for c in assigned.configs] == ["conf-id"]
+    assert [v.id for v in assigned.volumes] == ["vol-id"]
+    assert [t.network.id for t in assigned.networks] == ["net"]
+    assert cluster.assignments_of("b") == Assignments(complete=True, ingress=())
 
 
 @pytest.mark.parametrize("state", [TaskState.NEW, TaskState.PENDING])
@@ -131,22 +131,22 @@ def test_tasks_are_not_sent_before_they_are_assigned(state: TaskState) -> None:
 
 
 def test_a_finished_task_stays_assigned_but_its_dependencies_are_removed() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
-    cell.rounds.set_state(task, state=TaskState.FAILED, desired=TaskState.SHUTDOWN)
-    told = cell.told("a")
-    assert [t.id for t in told.tasks] == [task.id]
-    assert (told.secrets, told.configs, told.volumes, told.networks) == ((), (), (), ())
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
+    cluster.rounds.set_state(task, state=TaskState.FAILED, desired=TaskState.SHUTDOWN)
+    assigned = cluster.assignments_of("a")
+    assert [t.id for t in assigned.tasks] == [task.id]
+    assert (assigned.secrets, assigned.configs, assigned.volumes, assigned.networks) == ((), (), (), ())
 
 
 def test_a_network_table_lists_the_members_on_all_nodes() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
-    [far] = cell.deploy(service("db", networks=["net", "other"], created=2), 1, "b")
-    told = cell.told("a")
-    assert [m.task_id for m in table(told, "net").members] == [task.id, far.id]
-    assert member(told, "net", far) == Member(
-        task_id=far.id,
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
+    [remote] = cluster.deploy(service("db", networks=["net", "other"], created=2), 1, "b")
+    assigned = cluster.assignments_of("a")
+    assert [m.task_id for m in table(assigned, "net").members] == [task.id, remote.id]
+    assert member(assigned, "net", remote) == Member(
+        task_id=remote.id,
         service_id="db",
         node_id="b",
         node_addr="192.0.2.2",
@@ -154,9 +154,9 @@ def test_a_network_table_lists_the_members_on_all_nodes() -> None:
         mac_address="02:42:0a:01:00:05",
         healthy=False,
         starting=True,
-        names=(f"db.1.{far.id}", "db.1", far.id[:12]),
+        names=(f"db.1.{remote.id}", "db.1", remote.id[:12]),
     )
-    assert "apphost" in member(told, "net", task).names
+    assert "apphost" in member(assigned, "net", task).names
 
 
 @pytest.mark.parametrize(
@@ -171,46 +171,46 @@ def test_a_network_table_lists_the_members_on_all_nodes() -> None:
     ],
 )
 def test_the_dns_names_of_a_member(hostname: str, extra: tuple[str, ...]) -> None:
-    cell = Cell()
-    wish = NetworkAttachmentSpec(target="net", aliases=("api",))
+    cluster = TrackedCluster()
+    requested = NetworkAttachmentSpec(target="net", aliases=("api",))
     container = ContainerSpec(image="app", hostname=hostname)
-    [task] = cell.deploy(service("app", networks=[wish], container=container), 1, "a")
+    [task] = cluster.deploy(service("app", networks=[requested], container=container), 1, "a")
     expected = (f"app.1.{task.id}", "app.1", *extra, task.id[:12])
-    assert member(cell.told("a"), "net", task).names == expected
+    assert member(cluster.assignments_of("a"), "net", task).names == expected
 
 
 def test_a_task_without_a_service_carries_its_own_aliases() -> None:
-    cell = Cell()
-    wish = NetworkAttachmentSpec(target="net", aliases=("api",))
-    [task] = tasks_of(service("x", networks=[wish]), 1, state=TaskState.NEW)
+    cluster = TrackedCluster()
+    requested = NetworkAttachmentSpec(target="net", aliases=("api",))
+    [task] = tasks_of(service("x", networks=[requested]), 1, state=TaskState.NEW)
     lone = replace(task, service_id="", service_name="", slot=0)
-    cell.rounds.put(lone)
-    told = cell.told(cell.rounds.get(lone).node_id)
-    assert member(told, "net", lone).names == (lone.id[:12], "api")
+    cluster.rounds.put(lone)
+    assigned = cluster.assignments_of(cluster.rounds.get(lone).node_id)
+    assert member(assigned, "net", lone).names == (lone.id[:12], "api")
 
 
 def test_dns_names_carry_their_stack() -> None:
-    cell = Cell()
+    cluster = TrackedCluster()
     owner = service("zoo_app", networks=["net"])
     owner = replace(owner, spec=replace(owner.spec, labels={STACK_LABEL: "zoo"}))
-    [task] = cell.deploy(owner, 1, "a")
+    [task] = cluster.deploy(owner, 1, "a")
     alone = replace(task, id="alone", service_id="", service_name="")
     project = replace(alone.spec.container, labels={PROJECT_LABEL: "pet"})
-    cell.rounds.put(replace(alone, spec=replace(alone.spec, container=project)))
-    told = cell.told("a")
-    assert [entry.stack for entry in table(told, "net").services] == ["zoo"]
-    assert {m.task_id: m.stack for m in table(told, "net").members} == {task.id: "", "alone": "pet"}
+    cluster.rounds.put(replace(alone, spec=replace(alone.spec, container=project)))
+    assigned = cluster.assignments_of("a")
+    assert [entry.stack for entry in table(assigned, "net").services] == ["zoo"]
+    assert {m.task_id: m.stack for m in table(assigned, "net").members} == {task.id: "", "alone": "pet"}
 
 
 def test_services_with_their_virtual_ips_and_names() -> None:
-    cell = Cell()
-    wish = NetworkAttachmentSpec(target="net", aliases=("api", "backend"))
-    cell.deploy(service("app", networks=[wish, "other"]), 1, "a")
-    cell.deploy(service("rr", networks=["net"], mode="dnsrr", created=2), 1, "b")
-    app, rr = table(cell.told("a"), "net").services
+    cluster = TrackedCluster()
+    requested = NetworkAttachmentSpec(target="net", aliases=("api", "backend"))
+    cluster.deploy(service("app", networks=[requested, "other"]), 1, "a")
+    cluster.deploy(service("rr", networks=["net"], mode="dnsrr", created=2), 1, "b")
+    app, rr = table(cluster.assignments_of("a"), "net").services
     assert (app.name, app.mode, app.vip, app.names) == ("app", "vip", "10.1.0.2", ("app", "api", "backend"))
     assert (rr.name, rr.mode, rr.vip, rr.names) == ("rr", "dnsrr", "", ("rr",))
-    [elsewhere] = table(cell.told("a"), "other").services
+    [elsewhere] = table(cluster.assignments_of("a"), "other").services
     assert elsewhere.names == ("app",)
 
 
@@ -226,54 +226,54 @@ def test_services_with_their_virtual_ips_and_names() -> None:
     ],
 )
 def test_only_healthy_tasks_are_ingress_targets(state: TaskState, desired: TaskState, healthy: bool) -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"], ports=[HTTP]), 1, "a")
-    cell.rounds.set_state(task, state=state, desired=desired)
-    told = cell.told("a")
-    assert member(told, "net", task).healthy is healthy
-    assert told.ingress is not None
-    assert bool(told.ingress[0].targets) is healthy
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"], ports=[HTTP]), 1, "a")
+    cluster.rounds.set_state(task, state=state, desired=desired)
+    assigned = cluster.assignments_of("a")
+    assert member(assigned, "net", task).healthy is healthy
+    assert assigned.ingress is not None
+    assert bool(assigned.ingress[0].targets) is healthy
 
 
 def test_an_unhealthy_container_gets_no_connections() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"]), 1, "a")
-    cell.rounds.set_state(task, state=TaskState.RUNNING)
-    cell.rounds.update(task, lambda t: replace(t, status=replace(t.status, health="unhealthy")))
-    assert not member(cell.told("a"), "net", task).healthy
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"]), 1, "a")
+    cluster.rounds.set_state(task, state=TaskState.RUNNING)
+    cluster.rounds.update(task, lambda t: replace(t, status=replace(t.status, health="unhealthy")))
+    assert not member(cluster.assignments_of("a"), "net", task).healthy
 
 
 def test_the_ingress_table_goes_to_every_node() -> None:
-    cell = Cell()
-    tasks = cell.deploy(service("app", networks=["net"], ports=[HTTP]), 2, "b")
-    cell.rounds.set_state(*tasks, state=TaskState.RUNNING)
-    told = cell.told("c")
-    assert told.tasks == ()
-    [entry] = told.ingress or []
+    cluster = TrackedCluster()
+    tasks = cluster.deploy(service("app", networks=["net"], ports=[HTTP]), 2, "b")
+    cluster.rounds.set_state(*tasks, state=TaskState.RUNNING)
+    assigned = cluster.assignments_of("c")
+    assert assigned.tasks == ()
+    [entry] = assigned.ingress or []
     assert entry.port.published_port == 80
     assert [(t.address, t.node_addr, t.node_id) for t in entry.targets] == [
         ("10.0.0.3", "192.0.2.2", "b"),
         ("10.0.0.4", "192.0.2.2", "b"),
     ]
-    ingress = table(told, "ingress")
+    ingress = table(assigned, "ingress")
     assert ingress.node_addrs == ("192.0.2.1", "192.0.2.2", "192.0.2.3")
     assert all(m.names == () for m in ingress.members)
     assert [(s.vip, s.names) for s in ingress.services] == [("10.0.0.2", ())]
 
 
 def test_a_port_range_lists_its_targets_once_except_for_an_older_agent() -> None:
-    cell = Cell()
+    cluster = TrackedCluster()
     ports = [PortConfig(target_port=n, published_port=n, protocol="udp") for n in range(7000, 7200)]
-    tasks = cell.deploy(service("media", ports=ports), 2, "b")
-    cell.rounds.set_state(tasks[0], state=TaskState.RUNNING)
-    cell.open("c")
+    tasks = cluster.deploy(service("media", ports=ports), 2, "b")
+    cluster.rounds.set_state(tasks[0], state=TaskState.RUNNING)
+    cluster.open("c")
     older = Tables()
-    older.take(with_single_ports(cell.told("c")))
-    cell.rounds.set_state(tasks[1], state=TaskState.RUNNING)
-    delta = cell.deltas()["c"]
+    older.take(with_single_ports(cluster.assignments_of("c")))
+    cluster.rounds.set_state(tasks[1], state=TaskState.RUNNING)
+    delta = cluster.deltas()["c"]
     assert wire.from_bytes(Assignments, wire.to_bytes(delta)) == delta
     older.take(with_single_ports(delta))
-    (entry,) = cell.tables["c"].ingress
+    (entry,) = cluster.tables["c"].ingress
     assert [entry.port, *entry.more_ports] == ports and len(entry.targets) == 2
     assert [(each.port, each.targets, each.more_ports) for each in older.ingress] == [
         (port, entry.targets, ()) for port in ports
@@ -281,23 +281,23 @@ def test_a_port_range_lists_its_targets_once_except_for_an_older_agent() -> None
 
 
 def test_only_chosen_nodes_serve_ingress() -> None:
-    cell = Cell(spec=ClusterSpec(ingress_node_selector=("node.labels.edge==c",)))
-    cell.deploy(service("app", ports=[HTTP]), 1, "a")
-    assert cell.told("b").ingress == ()
-    assert cell.told("b").networks == ()
-    assert len(cell.told("c").ingress or ()) == 1
-    assert [t.network.id for t in cell.told("a").networks] == ["ingress"]
+    cluster = TrackedCluster(spec=ClusterSpec(ingress_node_selector=("node.labels.edge==c",)))
+    cluster.deploy(service("app", ports=[HTTP]), 1, "a")
+    assert cluster.assignments_of("b").ingress == ()
+    assert cluster.assignments_of("b").networks == ()
+    assert len(cluster.assignments_of("c").ingress or ()) == 1
+    assert [t.network.id for t in cluster.assignments_of("a").networks] == ["ingress"]
 
 
 # ------------------------------------------------------------------------------------------------- deltas
 
 
 def test_only_affected_nodes_get_a_delta() -> None:
-    cell = Cell()
-    cell.deploy(service("far", networks=["other"]), 1, "c")
-    cell.open("a", "b", "c")
-    [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
-    deltas = cell.deltas()
+    cluster = TrackedCluster()
+    cluster.deploy(service("far", networks=["other"]), 1, "c")
+    cluster.open("a", "b", "c")
+    [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
+    deltas = cluster.deltas()
     assert list(deltas) == ["a"]
     assert not deltas["a"].complete
     assert [t.id for t in deltas["a"].tasks] == [task.id]
@@ -306,30 +306,30 @@ def test_only_affected_nodes_get_a_delta() -> None:
 
 
 def test_a_status_report_is_not_echoed_to_its_node() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", container=NEEDY), 1, "a")
-    cell.open("a", "b", "c")
-    cell.rounds.set_state(task, state=TaskState.STARTING)
-    cell.rounds.set_state(task, state=TaskState.RUNNING)
-    assert cell.deltas() == {}
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", container=WITH_DEPENDENCIES), 1, "a")
+    cluster.open("a", "b", "c")
+    cluster.rounds.set_state(task, state=TaskState.STARTING)
+    cluster.rounds.set_state(task, state=TaskState.RUNNING)
+    assert cluster.deltas() == {}
 
 
 def test_a_changed_desired_state_is_sent_to_the_node() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app"), 1, "a")
-    cell.open("a", "b")
-    cell.rounds.update(task, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
-    deltas = cell.deltas()
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app"), 1, "a")
+    cluster.open("a", "b")
+    cluster.rounds.update(task, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
+    deltas = cluster.deltas()
     assert [t.desired_state for t in deltas["a"].tasks] == [TaskState.SHUTDOWN]
     assert list(deltas) == ["a"]
 
 
 def test_the_dependencies_of_a_finished_task_are_removed_once() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("app", networks=["net"], container=NEEDY), 1, "a")
-    cell.open("a")
-    cell.rounds.set_state(task, state=TaskState.FAILED)
-    [delta] = cell.deltas().values()
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 1, "a")
+    cluster.open("a")
+    cluster.rounds.set_state(task, state=TaskState.FAILED)
+    [delta] = cluster.deltas().values()
     assert delta == Assignments(
         complete=False,
         removed_secrets=("sec",),
@@ -337,20 +337,20 @@ def test_the_dependencies_of_a_finished_task_are_removed_once() -> None:
         removed_volumes=("vol-id",),
         removed_networks=("net",),
     )
-    cell.rounds.delete(cell.rounds.get(task))
-    [delta] = cell.deltas().values()
+    cluster.rounds.delete(cluster.rounds.get(task))
+    [delta] = cluster.deltas().values()
     assert delta == Assignments(complete=False, removed_tasks=(task.id,))
 
 
 def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network() -> None:
-    cell = Cell()
+    cluster = TrackedCluster()
     web = service("web", networks=["net", "other"])
-    tasks = cell.deploy(web, 3)
+    tasks = cluster.deploy(web, 3)
     assert {task.node_id for task in tasks} == {"a", "b", "c"}
-    lone = cell.deploy(service("lone", networks=["other"], created=2), 1, "a")
-    cell.open("a", "b", "c")
-    cell.rounds.set_state(lone[0], state=TaskState.RUNNING)
-    deltas = cell.deltas()
+    lone = cluster.deploy(service("lone", networks=["other"], created=2), 1, "a")
+    cluster.open("a", "b", "c")
+    cluster.rounds.set_state(lone[0], state=TaskState.RUNNING)
+    deltas = cluster.deltas()
     assert sorted(deltas) == ["a", "b", "c"]
     changes = [delta.network_changes for delta in deltas.values()]
     assert all(len(found) == 1 and found[0].network_id == "other" for found in changes)
@@ -360,52 +360,52 @@ def test_a_changed_member_is_sent_as_a_delta_to_the_nodes_of_its_network() -> No
 
 
 def test_an_added_or_removed_service_is_sent_as_a_delta() -> None:
-    cell = Cell()
-    cell.deploy(service("web", networks=["net"]), 1, "a")
-    cell.open("a", "b")
+    cluster = TrackedCluster()
+    cluster.deploy(service("web", networks=["net"]), 1, "a")
+    cluster.open("a", "b")
     late = service("late", networks=["net"], created=2)
-    cell.rounds.put(late)
-    [delta] = cell.deltas().values()
+    cluster.rounds.put(late)
+    [delta] = cluster.deltas().values()
     [change] = delta.network_changes
     assert [entry.name for entry in change.services] == ["late"]
     assert (change.members, change.node_addrs) == ((), None)
-    cell.rounds.delete(cell.rounds.get(late))
-    [delta] = cell.deltas().values()
+    cluster.rounds.delete(cluster.rounds.get(late))
+    [delta] = cluster.deltas().values()
     assert delta.network_changes[0].removed_services == ("late",)
-    assert [entry.name for entry in cell.tables["a"].networks["net"].services] == ["web"]
+    assert [entry.name for entry in cluster.tables["a"].networks["net"].services] == ["web"]
 
 
 def test_a_network_whose_settings_changed_is_sent_in_full() -> None:
-    cell = Cell()
-    cell.deploy(service("web", networks=["net"]), 1, "a")
-    cell.open("a")
-    known = next(n for n in cell.rounds.view.networks() if n.id == "net")
-    cell.rounds.put(replace(known, vni=known.vni + 100))
-    [delta] = cell.deltas().values()
+    cluster = TrackedCluster()
+    cluster.deploy(service("web", networks=["net"]), 1, "a")
+    cluster.open("a")
+    known = next(n for n in cluster.rounds.view.networks() if n.id == "net")
+    cluster.rounds.put(replace(known, vni=known.vni + 100))
+    [delta] = cluster.deltas().values()
     assert delta.network_changes == ()
     assert table(delta, "net").network.vni == known.vni + 100
 
 
 def test_a_node_that_reconnects_gets_a_pending_change_only_once() -> None:
-    cell = Cell()
-    [task] = cell.deploy(service("web", networks=["net"]), 1, "a")
-    cell.open("a")
-    cell.rounds.set_state(task, state=TaskState.RUNNING)
-    cell.tables["a"].take(cell.tracker.open(cell.rounds.view, "a"))
-    assert len(cell.deltas()["a"].network_changes) == 1
-    assert cell.tables["a"].networks["net"].members[0].healthy
-    assert cell.deltas() == {}
+    cluster = TrackedCluster()
+    [task] = cluster.deploy(service("web", networks=["net"]), 1, "a")
+    cluster.open("a")
+    cluster.rounds.set_state(task, state=TaskState.RUNNING)
+    cluster.tables["a"].take(cluster.tracker.open(cluster.rounds.view, "a"))
+    assert len(cluster.deltas()["a"].network_changes) == 1
+    assert cluster.tables["a"].networks["net"].members[0].healthy
+    assert cluster.deltas() == {}
 
 
 def test_a_task_leaves_dns_and_ingress_before_it_is_stopped() -> None:
     """The message that tells the task to shut down already marks it as unhealthy."""
-    cell = Cell()
+    cluster = TrackedCluster()
     web = service("web", networks=["net"], ports=[HTTP])
-    first, second = cell.deploy(web, 2)
-    cell.rounds.set_state(first, second, state=TaskState.RUNNING)
-    cell.open("a", "b", "c")
-    cell.rounds.update(first, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
-    deltas = cell.deltas()
+    first, second = cluster.deploy(web, 2)
+    cluster.rounds.set_state(first, second, state=TaskState.RUNNING)
+    cluster.open("a", "b", "c")
+    cluster.rounds.update(first, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
+    deltas = cluster.deltas()
     assert sorted(deltas) == ["a", "b", "c"]
     for delta in deltas.values():
         assert delta.ingress is None
@@ -413,56 +413,58 @@ def test_a_task_leaves_dns_and_ingress_before_it_is_stopped() -> None:
         assert len(change.ports[0].targets) == 1
     stopping = deltas[first.node_id]
     assert [t.id for t in stopping.tasks] == [first.id]
-    members = {m.task_id: m.healthy for m in cell.tables[first.node_id].networks["net"].members}
+    members = {m.task_id: m.healthy for m in cluster.tables[first.node_id].networks["net"].members}
     assert members == {first.id: False, second.id: True}
 
 
 def test_commits_between_two_collections_are_one_delta() -> None:
-    cell = Cell()
-    cell.open("a")
-    [task] = cell.deploy(service("app", networks=["net"]), 1, "a")
-    cell.rounds.set_state(task, state=TaskState.RUNNING)
-    cell.rounds.update(task, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
-    [delta] = cell.deltas().values()
+    cluster = TrackedCluster()
+    cluster.open("a")
+    [task] = cluster.deploy(service("app", networks=["net"]), 1, "a")
+    cluster.rounds.set_state(task, state=TaskState.RUNNING)
+    cluster.rounds.update(task, lambda t: replace(t, desired_state=TaskState.SHUTDOWN))
+    [delta] = cluster.deltas().values()
     assert [t.desired_state for t in delta.tasks] == [TaskState.SHUTDOWN]
-    cell.rounds.delete(cell.rounds.get(task))
-    [task] = cell.deploy(service("brief", networks=["net"], created=2), 1, "a")
-    cell.rounds.delete(cell.rounds.get(task))
-    [delta] = cell.deltas().values()
+    cluster.rounds.delete(cluster.rounds.get(task))
+    [task] = cluster.deploy(service("brief", networks=["net"], created=2), 1, "a")
+    cluster.rounds.delete(cluster.rounds.get(task))
+    [delta] = cluster.deltas().values()
     assert (delta.tasks, delta.removed_networks) == ((), ("net",))
 
 
 def test_a_disconnected_node_gets_no_deltas_and_a_full_set_when_it_reconnects() -> None:
-    cell = Cell()
-    [first] = cell.deploy(service("first", networks=["net"]), 1, "a")
-    cell.open("a")
-    cell.tracker.close("a")
-    [task] = cell.deploy(service("app", networks=["net"], created=2), 1, "a")
-    assert cell.deltas() == {}
-    told = cell.tracker.open(cell.rounds.view, "a")
-    assert told.complete
-    assert [t.id for t in told.tasks] == [task.id, first.id]
+    cluster = TrackedCluster()
+    [first] = cluster.deploy(service("first", networks=["net"]), 1, "a")
+    cluster.open("a")
+    cluster.tracker.close("a")
+    [task] = cluster.deploy(service("app", networks=["net"], created=2), 1, "a")
+    assert cluster.deltas() == {}
+    assigned = cluster.tracker.open(cluster.rounds.view, "a")
+    assert assigned.complete
+    assert [t.id for t in assigned.tasks] == [task.id, first.id]
 
 
 def test_a_changed_vxlan_endpoint_is_sent_to_the_nodes_peers() -> None:
-    cell = Cell()
-    cell.deploy(service("web", networks=["net"]), 2)
-    cell.open("a", "b", "c")
-    cell.rounds.put(node("b", data_path_addr="198.51.100.7", labels={"edge": "b"}))
-    deltas = cell.deltas()
+    cluster = TrackedCluster()
+    cluster.deploy(service("web", networks=["net"]), 2)
+    cluster.open("a", "b", "c")
+    cluster.rounds.put(node("b", data_path_addr="198.51.100.7", labels={"edge": "b"}))
+    deltas = cluster.deltas()
     assert sorted(deltas) == ["a", "b"]
-    assert "198.51.100.7" in {m.node_addr for m in cell.tables["a"].networks["net"].members}
+    assert "198.51.100.7" in {m.node_addr for m in cluster.tables["a"].networks["net"].members}
 
 
 def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
-    cell = Cell()
+    cluster = TrackedCluster()
     owner = service("web", networks=["net"], ports=[HTTP])
-    cell.deploy(owner, 2)
-    here, there = cell.rounds.tasks(owner)
-    cell.rounds.put(*(replace(t, status=replace(t.status, state=TaskState.RUNNING)) for t in (here, there)))
-    cell.open(here.node_id)
-    far = cell.rounds.view.get(Node, there.node_id)
-    assert far is not None and here.node_id != there.node_id
+    cluster.deploy(owner, 2)
+    here, there = cluster.rounds.tasks(owner)
+    cluster.rounds.put(
+        *(replace(t, status=replace(t.status, state=TaskState.RUNNING)) for t in (here, there))
+    )
+    cluster.open(here.node_id)
+    remote = cluster.rounds.view.get(Node, there.node_id)
+    assert remote is not None and here.node_id != there.node_id
     up, silent, gone = (True, False), (False, False), (False, True)
     for state, answers, expected in (
         (NodeState.DOWN, True, silent),  # only the agent is down: existing connections stay open
@@ -470,9 +472,9 @@ def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
         (NodeState.READY, False, up),
     ):
         reached = expected == up
-        cell.rounds.put(replace(far, status=replace(far.status, state=state, answers=answers)))
-        cell.deltas()
-        held = cell.tables[here.node_id]
+        cluster.rounds.put(replace(remote, status=replace(remote.status, state=state, answers=answers)))
+        cluster.deltas()
+        held = cluster.tables[here.node_id]
         found = {m.task_id: m for m in held.networks["net"].members}
         assert (found[there.id].healthy, found[there.id].lost) == expected
         assert found[here.id].healthy
@@ -480,103 +482,103 @@ def test_the_tasks_of_a_down_node_get_no_traffic_until_it_returns() -> None:
 
 
 def test_a_node_that_joins_is_known_on_the_ingress_network() -> None:
-    cell = Cell()
-    cell.deploy(service("web", ports=[HTTP]), 1, "a")
-    cell.open("a", "b")
-    cell.rounds.put(node("d", data_path_addr="192.0.2.9"))
-    assert list(cell.deltas()) == ["a", "b"]
-    assert {id: tables.networks["ingress"].node_addrs[-1] for id, tables in cell.tables.items()} == {
+    cluster = TrackedCluster()
+    cluster.deploy(service("web", ports=[HTTP]), 1, "a")
+    cluster.open("a", "b")
+    cluster.rounds.put(node("d", data_path_addr="192.0.2.9"))
+    assert list(cluster.deltas()) == ["a", "b"]
+    assert {id: tables.networks["ingress"].node_addrs[-1] for id, tables in cluster.tables.items()} == {
         "a": "192.0.2.9",
         "b": "192.0.2.9",
     }
 
 
 def test_changing_the_ingress_nodes_updates_their_tables() -> None:
-    cell = Cell()
-    cell.deploy(service("web", ports=[HTTP]), 1, "a")
-    cell.open("a", "b", "c")
+    cluster = TrackedCluster()
+    cluster.deploy(service("web", ports=[HTTP]), 1, "a")
+    cluster.open("a", "b", "c")
     chosen = ClusterSpec(ingress_node_selector=("node.labels.edge==b",))
-    cell.rounds.put(Cluster(id="c", spec=chosen))
-    deltas = cell.deltas()
+    cluster.rounds.put(Cluster(id="c", spec=chosen))
+    deltas = cluster.deltas()
     assert (deltas["a"].ingress, deltas["a"].removed_networks) == ((), ())
     assert (deltas["c"].ingress, deltas["c"].removed_networks) == ((), ("ingress",))
     assert "b" not in deltas
 
 
 def test_changed_labels_of_a_secret_are_sent_to_the_nodes_that_have_it() -> None:
-    cell = Cell()
-    cell.deploy(service("app", container=NEEDY), 1, "a")
-    cell.open("a", "b")
-    cell.rounds.put(Secret(id="sec", spec=SecretSpec(name="sec", data=b"s3cret", labels={"x": "y"})))
-    deltas = cell.deltas()
+    cluster = TrackedCluster()
+    cluster.deploy(service("app", container=WITH_DEPENDENCIES), 1, "a")
+    cluster.open("a", "b")
+    cluster.rounds.put(Secret(id="sec", spec=SecretSpec(name="sec", data=b"s3cret", labels={"x": "y"})))
+    deltas = cluster.deltas()
     assert list(deltas) == ["a"]
     assert [s.id for s in deltas["a"].secrets] == ["sec"]
 
 
 def test_after_a_state_reload_nodes_get_only_the_difference() -> None:
-    cell = Cell()
-    kept, gone = cell.deploy(service("app", networks=["net"], container=NEEDY), 2, "a")
-    cell.open("a", "b")
+    cluster = TrackedCluster()
+    kept, gone = cluster.deploy(service("app", networks=["net"], container=WITH_DEPENDENCIES), 2, "a")
+    cluster.open("a", "b")
     objects = [
-        cell.rounds.view.cluster,
-        *cell.rounds.view.nodes(),
-        *cell.rounds.view.services(),
-        *(task for task in cell.rounds.view.tasks() if task.id != gone.id),
-        *cell.rounds.view.networks(),
-        *cell.rounds.view.volumes(),
-        *cell.rounds.view.secrets(),
-        *cell.rounds.view.configs(),
+        cluster.rounds.view.cluster,
+        *cluster.rounds.view.nodes(),
+        *cluster.rounds.view.services(),
+        *(task for task in cluster.rounds.view.tasks() if task.id != gone.id),
+        *cluster.rounds.view.networks(),
+        *cluster.rounds.view.volumes(),
+        *cluster.rounds.view.secrets(),
+        *cluster.rounds.view.configs(),
     ]
-    cell.rounds.state.load([obj for obj in objects if obj is not None], 99)
-    deltas = cell.deltas()
+    cluster.rounds.state.load([obj for obj in objects if obj is not None], 99)
+    deltas = cluster.deltas()
     assert list(deltas) == ["a"]
     assert (deltas["a"].complete, deltas["a"].removed_tasks, deltas["a"].tasks) == (False, (gone.id,), ())
-    assert [m.task_id for m in cell.tables["a"].networks["net"].members] == [kept.id]
+    assert [m.task_id for m in cluster.tables["a"].networks["net"].members] == [kept.id]
 
 
 def test_the_nodes_of_an_encrypted_network_get_each_others_keys() -> None:
-    cell = Cell()
+    cluster = TrackedCluster()
     encrypted = Driver(name="overlay", options={"encrypted": "true"})
-    known = next(n for n in cell.rounds.view.networks() if n.id == "net")
-    cell.rounds.put(replace(known, spec=replace(known.spec, driver=encrypted)))
+    known = next(n for n in cluster.rounds.view.networks() if n.id == "net")
+    cluster.rounds.put(replace(known, spec=replace(known.spec, driver=encrypted)))
 
     def new_key(node_id: str, key: str) -> None:
-        node = next(n for n in cell.rounds.view.nodes() if n.id == node_id)
-        cell.rounds.put(replace(node, description=replace(node.description, wireguard_key=key)))
+        node = next(n for n in cluster.rounds.view.nodes() if n.id == node_id)
+        cluster.rounds.put(replace(node, description=replace(node.description, wireguard_key=key)))
 
     for id in "abc":
         new_key(id, f"{id}1")
     web = service("web", networks=["net", "other"])
-    [first] = cell.deploy(web, 1, "a")
-    cell.open("a", "b", "c")
-    cell.rounds.put(*tasks_of(web, 1, first=2, state=TaskState.NEW, node_id="b"))
-    cell.deltas()
+    [first] = cluster.deploy(web, 1, "a")
+    cluster.open("a", "b", "c")
+    cluster.rounds.put(*tasks_of(web, 1, first=2, state=TaskState.NEW, node_id="b"))
+    cluster.deltas()
 
     def keys(node_id: str, net: str = "net") -> dict[str, str]:
-        return {end.node_addr: end.key for end in cell.tables[node_id].networks[net].tunnel_ends}
+        return {end.node_addr: end.key for end in cluster.tables[node_id].networks[net].tunnel_ends}
 
     assert keys("a") == keys("b") == {"192.0.2.1": "a1", "192.0.2.2": "b1"}
-    assert keys("a", "other") == {} and cell.tables["c"].networks == {}
+    assert keys("a", "other") == {} and cluster.tables["c"].networks == {}
     new_key("b", "b2")
-    deltas = cell.deltas()
+    deltas = cluster.deltas()
     assert sorted(deltas) == ["a", "b"] and deltas["a"].networks == ()
     assert keys("a") == keys("b") == {"192.0.2.1": "a1", "192.0.2.2": "b2"}
-    cell.rounds.set_state(first, state=TaskState.FAILED)
-    cell.deltas()
+    cluster.rounds.set_state(first, state=TaskState.FAILED)
+    cluster.deltas()
     assert keys("b") == {"192.0.2.2": "b2"}
 
 
 @pytest.mark.parametrize("ipam", [(), (IpamPool(subnet="fd00:7::/64"),)], ids=["chosen", "asked for"])
 def test_members_and_services_have_an_ipv4_and_an_ipv6_address(ipam: tuple[IpamPool, ...]) -> None:
-    cell = Cell()
-    cell.rounds.put(network("dual", created=3, enable_ipv6=True, ipam=ipam))
+    cluster = TrackedCluster()
+    cluster.rounds.put(network("dual", created=3, enable_ipv6=True, ipam=ipam))
     owner = service("web", networks=["dual", "net"])
-    [task] = cell.deploy(owner, 1, "a")
-    told = cell.told("a")
-    [entry], found = table(told, "dual").services, member(told, "dual", task)
+    [task] = cluster.deploy(owner, 1, "a")
+    assigned = cluster.assignments_of("a")
+    [entry], found = table(assigned, "dual").services, member(assigned, "dual", task)
     addresses = [ipaddress.ip_address(a) for a in (entry.vip, found.address, entry.vip6, found.address6)]
     assert [address.version for address in addresses] == [4, 4, 6, 6]
     assert len(set(addresses)) == 4
-    subnets = [ipaddress.ip_network(pool.subnet) for pool in table(told, "dual").network.pools]
+    subnets = [ipaddress.ip_network(pool.subnet) for pool in table(assigned, "dual").network.pools]
     assert all(any(address in subnet for subnet in subnets) for address in addresses)
-    assert (table(told, "net").services[0].vip6, member(told, "net", task).address6) == ("", "")
+    assert (table(assigned, "net").services[0].vip6, member(assigned, "net", task).address6) == ("", "")

@@ -35,7 +35,7 @@ def devices(*texts: str) -> cdi.Devices:
     return {device.name: device for text in texts for device in cdi.parse(text)}
 
 
-def look(path: str) -> DeviceNode | None:
+def find_device(path: str) -> DeviceNode | None:
     known = {"/dev/nvidiactl": 255, "/dev/nvidia0": 0, "/dev/nvidia1": 1}
     return DeviceNode(path=path, kind="c", major=195, minor=known[path]) if path in known else None
 
@@ -112,7 +112,9 @@ def test_two_names_of_one_device_are_one_resource() -> None:
 
 def test_a_container_gets_the_edits_of_its_devices() -> None:
     made = config()
-    cdi.inject(made, cdi.chosen(asking(named=("nvidia.com/gpu=0", "nvidia.com/gpu=1")), devices(GPUS)), look)
+    cdi.inject(
+        made, cdi.chosen(asking(named=("nvidia.com/gpu=0", "nvidia.com/gpu=1")), devices(GPUS)), find_device
+    )
     assert made["process"]["env"] == ["A=1", "B=2", "NVIDIA_VISIBLE_DEVICES=void"]
     assert made["process"]["user"]["additionalGids"] == [4, 44]
     assert [mount["destination"] for mount in made["mounts"]] == ["/proc", "/usr/lib/libcuda.so.1"]
@@ -131,7 +133,7 @@ def test_a_container_gets_the_edits_of_its_devices() -> None:
 def test_a_described_device_that_is_missing_is_an_error() -> None:
     gone = GPUS.replace("/dev/nvidia1", "/dev/nvidia9")
     with pytest.raises(Invalid, match="needs /dev/nvidia9, which this node does not have"):
-        cdi.inject(config(), cdi.chosen(asking(named=("nvidia.com/gpu=1",)), devices(gone)), look)
+        cdi.inject(config(), cdi.chosen(asking(named=("nvidia.com/gpu=1",)), devices(gone)), find_device)
 
 
 def test_unsupported_cdi_fields_are_refused() -> None:
@@ -140,7 +142,7 @@ def test_unsupported_cdi_fields_are_refused() -> None:
         {"cdiVersion": "1.1.0", "kind": "a.com/b", "devices": [{"name": "c", "containerEdits": edits}]}
     )
     with pytest.raises(Invalid, match="netDevices, which is not supported"):
-        cdi.inject(config(), tuple(devices(text).values()), look)
+        cdi.inject(config(), tuple(devices(text).values()), find_device)
 
 
 def test_cdi_specs_are_loaded_from_their_directories(

@@ -83,10 +83,10 @@ def test_help_and_lists_import_nothing_heavy(swarm: CliManager, monkeypatch: pyt
         (["node", "ls"], "HOSTNAME", ["google"]),
         (["ps"], "CONTAINER ID", ["google"]),
     )
-    for words, said, loaded in cases:
+    for words, expected, loaded in cases:
         output = _python(LOADED, *words)
         assert output.endswith(f"loaded: {loaded}\n"), words
-        assert said in output
+        assert expected in output
 
 
 def test_a_read_only_command_keeps_its_exit_code_and_flushes_its_output(swarm: CliManager) -> None:
@@ -797,10 +797,10 @@ def test_compose_commands(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
 
 @pytest.mark.parametrize("mode", ["replicated-job", "global-job"])
 @pytest.mark.parametrize(
-    ("said", "condition"), [((), "on-failure"), (("--restart-condition", "none"), "none")]
+    ("flags", "condition"), [((), "on-failure"), (("--restart-condition", "none"), "none")]
 )
-def test_a_job_restarts_on_failure_by_default(mode: str, said: tuple[str, ...], condition: str) -> None:
-    words = ["--mode", mode, *said, "--restart-delay", "1s", "busybox"]
+def test_a_job_restarts_on_failure_by_default(mode: str, flags: tuple[str, ...], condition: str) -> None:
+    words = ["--mode", mode, *flags, "--restart-delay", "1s", "busybox"]
     given = service.get_command(click.Context(service), "create").make_context("create", words).params
     assert apply(ServiceSpec(), given, {}).task.restart.condition == condition
     body = {"TaskTemplate": {}, "Mode": {"GlobalJob": {}}}
@@ -922,10 +922,11 @@ def test_flags_after_the_image_are_passed_to_the_container(
 @pytest.mark.parametrize("level", ["warning", "warn"])
 def test_a_stack_trace_has_the_level_of_the_line_before_it(swarm: CliManager, level: str) -> None:
     trace = ["ERROR no", "Traceback (most recent call last):", '  File "a.py", line 1', "KeyError: 1"]
-    said = [("a", trace[0]), ("b", "  of another task"), *(("a", each) for each in trace[1:])]
-    said += [("a", each) for each in ("GET /", "  of that", "INFO yes", "  of this")]
+    entries = [("a", trace[0]), ("b", "  of another task"), *(("a", each) for each in trace[1:])]
+    entries += [("a", each) for each in ("GET /", "  of that", "INFO yes", "  of this")]
     swarm.played.logs = [
-        LogMessage(task_id=task, nanos=at, data=f"{text}\n".encode()) for at, (task, text) in enumerate(said)
+        LogMessage(task_id=task, nanos=at, data=f"{text}\n".encode())
+        for at, (task, text) in enumerate(entries)
     ]
     assert swarm("logs", "--raw", "--level", level, "--all").stdout.splitlines() == trace
 

@@ -110,7 +110,7 @@ def test_specs_follow_docker_composes_rules(project: Project, specs: StackSpecs)
 
 
 @pytest.mark.parametrize(
-    ("said", "condition"),
+    ("setting", "condition"),
     [
         ("", "none"),
         ("restart: 'no'", "none"),
@@ -122,8 +122,8 @@ def test_specs_follow_docker_composes_rules(project: Project, specs: StackSpecs)
         ("restart: always\n    deploy: {restart_policy: {delay: 1s}}", "none"),
     ],
 )
-def test_restart(tmp_path: Path, said: str, condition: str) -> None:
-    text = f"name: p\nservices:\n  a:\n    image: x\n    {said}\n"
+def test_restart(tmp_path: Path, setting: str, condition: str) -> None:
+    text = f"name: p\nservices:\n  a:\n    image: x\n    {setting}\n"
     project = project_of(text, tmp_path)
     found = compose_local.localized(convert_stack(project, "p"), project, "n")
     assert found.services[0].task.restart.condition == condition
@@ -300,11 +300,11 @@ def test_an_unhealthy_container_ends_the_wait(project: Project, specs: StackSpec
 
 def test_a_crash_loop_ends_the_wait(project: Project, specs: StackSpecs) -> None:
     db = _service("db", specs, project)
-    former = _task(db, 1, TaskState.FAILED, 1.0)
+    previous = _task(db, 1, TaskState.FAILED, 1.0)
     again = replace(_task(db, 1, TaskState.READY, 2.0), not_before=200.0, backoff=5)
-    assert compose_wait.failure_heading([again, former], 100.0) == "these containers fail on every start:"
-    assert compose_wait.failure_heading([again, former], 201.0) == ""
-    assert compose_wait.failure_heading([replace(again, backoff=2), former], 100.0) == ""
+    assert compose_wait.failure_heading([again, previous], 100.0) == "these containers fail on every start:"
+    assert compose_wait.failure_heading([again, previous], 201.0) == ""
+    assert compose_wait.failure_heading([replace(again, backoff=2), previous], 100.0) == ""
 
 
 def test_anonymous_volumes_stay_with_their_service(project: Project, specs: StackSpecs) -> None:

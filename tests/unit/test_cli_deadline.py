@@ -18,28 +18,29 @@ def left(needs: str, running: int = 1, state: str = "pending", verb: str = "runn
 
 
 @pytest.mark.parametrize(
-    ("needs", "says"), [("place", FITS_NOWHERE), ("deploy", NOT_THERE), ("repair", FAILS), ("service", "")]
+    ("needs", "expected"),
+    [("place", FITS_NOWHERE), ("deploy", NOT_THERE), ("repair", FAILS), ("service", "")],
 )
-def test_the_wait_ends_when_only_the_user_can_fix_the_problem(needs: str, says: str) -> None:
-    patience = ProgressDeadline(0.0)
-    assert patience.over([left(needs)], [WEB], STANDSTILL - 1) == ""
-    assert patience.over([left(needs)], [WEB], STANDSTILL) == says
+def test_the_wait_ends_when_only_the_user_can_fix_the_problem(needs: str, expected: str) -> None:
+    deadline = ProgressDeadline(0.0)
+    assert deadline.over([left(needs)], [WEB], STANDSTILL - 1) == ""
+    assert deadline.over([left(needs)], [WEB], STANDSTILL) == expected
 
 
 def test_the_wait_continues_while_any_task_can_still_start() -> None:
-    patience = ProgressDeadline(0.0)
-    assert patience.over([left("place"), left("")], [WEB], 40.0) == ""
-    assert patience.over([left("place")], [WEB], 60.0) == ""
-    assert patience.over([left("place")], [WEB], 70.0) == FITS_NOWHERE
+    deadline = ProgressDeadline(0.0)
+    assert deadline.over([left("place"), left("")], [WEB], 40.0) == ""
+    assert deadline.over([left("place")], [WEB], 60.0) == ""
+    assert deadline.over([left("place")], [WEB], 70.0) == FITS_NOWHERE
 
 
 def test_a_crash_loop_is_no_progress() -> None:
-    patience = ProgressDeadline(0.0)
+    deadline = ProgressDeadline(0.0)
     for at in range(0, 100, 10):
-        assert patience.over([left("", running=at // 10 % 2)], [WEB], at) == ""
-    assert "100 s" in patience.over([left("", running=1)], [WEB], 110.0)
+        assert deadline.over([left("", running=at // 10 % 2)], [WEB], at) == ""
+    assert "100 s" in deadline.over([left("", running=1)], [WEB], 110.0)
 
 
 def test_a_running_job_has_no_deadline() -> None:
-    patience = ProgressDeadline(0.0)
-    assert patience.over([left("", state="running", verb="completed")], [WEB], 1_000.0) == ""
+    deadline = ProgressDeadline(0.0)
+    assert deadline.over([left("", state="running", verb="completed")], [WEB], 1_000.0) == ""

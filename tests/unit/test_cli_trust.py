@@ -42,11 +42,11 @@ def swarm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CliManage
 
     monkeypatch.setattr(cli_manager, "_facts", facts)
     cluster = AUTHORITY.create_cluster("c" * 25, ClusterSpec())
-    said = NodeDescription(
+    description = NodeDescription(
         hostname="host", root_ca=cluster.root_ca.cert, certificate_issuer=pki.key_id(cluster.root_ca.cert)
     )
     node = Node(
-        id=NODE, spec=NodeSpec(name="host"), description=said, status=NodeStatus(state=NodeState.DOWN)
+        id=NODE, spec=NodeSpec(name="host"), description=description, status=NodeStatus(state=NodeState.DOWN)
     )
     place = tmp_path / "run"
     place.mkdir()
@@ -73,17 +73,17 @@ def test_the_root_ca_is_shown_and_rotated(swarm: CliManager, tmp_path: Path) -> 
     rotation = cluster(swarm).root_ca.rotation
     assert rotation is not None and rotation.cert.encode() == own.cert
     assert cluster(swarm).spec.node_cert_expiry == 48 * 3600
-    told = swarm("info").stdout
-    assert "Root Rotation In Progress: true" in told
-    assert "PRIVATE" not in told
+    output = swarm("info").stdout
+    assert "Root Rotation In Progress: true" in output
+    assert "PRIVATE" not in output
 
 
 def test_the_unlock_key(swarm: CliManager) -> None:
     assert "no unlock key is set" in swarm("unlock-key", code=1).stderr
     assert "not locked" in swarm("unlock-key", "--rotate", code=1).stderr
-    told = swarm("swarm", "update", "--autolock=true").stdout
+    output = swarm("swarm", "update", "--autolock=true").stdout
     key = swarm("unlock-key", "-q").stdout.strip()
-    assert key.startswith("SWMKEY-1-") and key in told
+    assert key.startswith("SWMKEY-1-") and key in output
     assert key in swarm("swarm", "unlock-key").stdout
     new = swarm("unlock-key", "--rotate").stdout
     assert "Successfully rotated manager unlock key." in new and key not in new

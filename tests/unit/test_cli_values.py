@@ -69,7 +69,7 @@ def test_cpus() -> None:
         values.cpus("many")
 
 
-BAD_WORDS: list[tuple[Any, str, str]] = [
+INVALID_VALUES: list[tuple[Any, str, str]] = [
     (values.mount, "type=volume,source=a", "target is required"),
     (values.mount, "type=bind,target=/a", "source is required"),
     (values.mount, "type=floppy,target=/a", "invalid mount type"),
@@ -94,7 +94,9 @@ BAD_WORDS: list[tuple[Any, str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("read", "text", "message"), BAD_WORDS, ids=[word for _, word, _ in BAD_WORDS])
+@pytest.mark.parametrize(
+    ("read", "text", "message"), INVALID_VALUES, ids=[word for _, word, _ in INVALID_VALUES]
+)
 def test_invalid_values_are_refused_with_a_message(read: Any, text: str, message: str) -> None:
     with pytest.raises(Invalid, match=message):
         read(text)

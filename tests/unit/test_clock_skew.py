@@ -62,7 +62,7 @@ DATA = Volume(
 
 
 @dataclass
-class Wall:
+class WallClock:
     """A wall clock that the test can set."""
 
     time: float = NOON + 60
@@ -74,7 +74,7 @@ class Wall:
     def monotonic(self) -> float:
         return self.running
 
-    def go_on(self, seconds: float) -> None:
+    def advance(self, seconds: float) -> None:
         self.time += seconds
         self.running += seconds
 
@@ -106,7 +106,7 @@ def _in_state(task: Task, state: TaskState) -> Task:
 
 
 @asynccontextmanager
-async def leading(store: MemoryStore, wall: Wall) -> AsyncGenerator[Leader]:
+async def leading(store: MemoryStore, wall: WallClock) -> AsyncGenerator[Leader]:
     ids = SeededIds(int(wall.time))
     controller = Controller(store, State(ids), reconcilers(), wall, set_forward=still_down)
     work = asyncio.ensure_future(controller.run())
@@ -142,12 +142,12 @@ def time_of(leader: Leader) -> float:
     return leader.controller._clock.now()  # pyright: ignore[reportPrivateUsage]
 
 
-async def assert_nothing_is_delayed(leader: Leader, wall: Wall) -> None:
+async def assert_nothing_is_delayed(leader: Leader, wall: WallClock) -> None:
     await leader.until(
         lambda view: max(task.meta.updated_at for task in view.tasks()) <= wall.time,
         "its clock was looked at",
     )
-    wall.go_on(6)
+    wall.advance(6)
     await leader.until(lambda view: newest(view).desired_state == TaskState.RUNNING, "its delay is over")
     await leader.end("web", TaskState.FAILED)
     await leader.until(
@@ -155,9 +155,9 @@ async def assert_nothing_is_delayed(leader: Leader, wall: Wall) -> None:
     )
     assert await leader.controller.read(lambda view: newest(view).backoff) == 2
     runs = await leader.controller.read(iteration)
-    wall.go_on(SETTLED)
+    wall.advance(SETTLED)
     await leader.until(lambda view: _last_run(view) <= wall.time, "the clock is taken to be right")
-    wall.go_on(HOUR)
+    wall.advance(HOUR)
     await leader.until(lambda view: iteration(view) == runs + 1, "the job runs at the next hour")
     assert await leader.controller.read(lambda view: backups_due(view, wall.time)[0]), (
         "the next backup is due"
@@ -167,7 +167,7 @@ async def assert_nothing_is_delayed(leader: Leader, wall: Wall) -> None:
 @pytest.mark.parametrize("ahead", [HOUR, YEAR])
 async def test_a_clock_that_was_ahead_delays_nothing(monkeypatch: pytest.MonkeyPatch, ahead: float) -> None:
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
-    wall, store = Wall(), MemoryStore()
+    wall, store = WallClock(), MemoryStore()
     async with leading(store, wall) as leader:
         for obj in (NODE, WEB, HOURLY):
             await leader.put(lambda view, obj=obj: obj)
@@ -181,7 +181,7 @@ async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
-    store, right, wrong = MemoryStore(), Wall(), Wall(NOON + 60 + YEAR)
+    store, right, wrong = MemoryStore(), WallClock(), WallClock(NOON + 60 + YEAR)
     async with leading(store, right) as leader:
         for obj in (NODE, WEB, HOURLY):
             await leader.put(lambda view, obj=obj: obj)
@@ -193,20 +193,20 @@ async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
 
 async def test_a_machine_that_boots_with_an_old_time_repeats_no_job(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
-    store, wall = MemoryStore(), Wall()
+    store, wall = MemoryStore(), WallClock()
     async with leading(store, wall) as leader:
         for obj in (NODE, WEB, HOURLY):
             await leader.put(lambda view, obj=obj: obj)
-        wall.go_on(HOUR)
+        wall.advance(HOUR)
         await leader.until(lambda view: iteration(view) == 1, "the job has run")
         await leader.end("hourly", TaskState.COMPLETE)
-    async with leading(store, booted := Wall(NOON + HOUR / 2)) as leader:
+    async with leading(store, booted := WallClock(NOON + HOUR / 2)) as leader:
         await leader.end("web", TaskState.FAILED)
-        booted.go_on(20)
+        booted.advance(20)
         booted.time = wall.time + 60
         await leader.until(lambda view: newest(view).desired_state == TaskState.RUNNING, "its clock is right")
         assert await leader.controller.read(iteration) == 1
-        booted.go_on(HOUR)
+        booted.advance(HOUR)
         await leader.until(lambda view: iteration(view) == 2, "the next run is in time")
 
 
@@ -222,9 +222,9 @@ async def test_setting_the_clock_does_not_trigger_an_early_failover(
 ) -> None:
     """An isolated node stops its tasks by its own clock, and must have done so before their volumes fail over."""
     monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
-    wall = Wall()
+    wall = WallClock()
     home = replace(NODE, status=NodeStatus(state=NodeState.DOWN, since=wall.time))
-    refuge = Node(id="n2", spec=NodeSpec(name="n2"), status=NodeStatus(state=NodeState.READY))
+    failover_node = Node(id="n2", spec=NodeSpec(name="n2"), status=NodeStatus(state=NodeState.READY))
     copies = (VolumeCopy(node_id="n2", at=NOON),)
     volume = Volume(
         id="v1", node_id="n1", spec=VolumeSpec(name="data", copies=2, failover=600.0), copies=copies
@@ -235,16 +235,16 @@ async def test_setting_the_clock_does_not_trigger_an_early_failover(
         return found.node_id if found is not None else ""
 
     async with leading(MemoryStore(), wall) as leader:
-        for obj in (home, refuge, volume):
+        for obj in (home, failover_node, volume):
             await leader.put(lambda view, obj=obj: obj)
-        wall.go_on(60)
+        wall.advance(60)
         wall.time += HOUR
         await leader.until(lambda view: _since(view) >= NOON + HOUR, "the clock was looked at")
         assert await leader.controller.read(at) == "n1"
-        wall.go_on(500)
+        wall.advance(500)
         await asyncio.sleep(0.1)
         assert await leader.controller.read(at) == "n1"
-        wall.go_on(60)
+        wall.advance(60)
         await leader.until(lambda view: at(view) == "n2", "it goes on from the copy in time")
 
 

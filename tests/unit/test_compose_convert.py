@@ -131,7 +131,7 @@ services:
 
 
 @pytest.mark.parametrize(
-    ("said", "policy"),
+    ("snippet", "policy"),
     [
         ("", RestartPolicy(condition="any")),
         ('restart: "no"', RestartPolicy(condition="none")),
@@ -143,8 +143,8 @@ services:
         ("deploy: {restart_policy: {delay: 1s}}", RestartPolicy(condition="any", delay=1.0)),
     ],
 )
-def test_restart(stack: Convert, said: str, policy: RestartPolicy) -> None:
-    assert _only(stack(f"services: {{a: {{image: x, {said}}}}}")).task.restart == policy
+def test_restart(stack: Convert, snippet: str, policy: RestartPolicy) -> None:
+    assert _only(stack(f"services: {{a: {{image: x, {snippet}}}}}")).task.restart == policy
 
 
 @pytest.mark.parametrize(
@@ -484,11 +484,11 @@ volumes: {data: }
     assert b.task.restart.max_delay == 60.0
 
 
-@pytest.mark.parametrize("said", ["@every 90s", "@every 1h30m", "@hourly", "*/5 * * * mon-fri"])
-def test_schedules(stack: Convert, said: str) -> None:
-    (job,) = stack(f"services: {{a: {{image: x, x-pyswarm: {{schedule: '{said}'}}}}}}").services
-    assert job.cron == CronSchedule(schedule=said)
-    assert parse(said).next_after(0.0) is not None
+@pytest.mark.parametrize("snippet", ["@every 90s", "@every 1h30m", "@hourly", "*/5 * * * mon-fri"])
+def test_schedules(stack: Convert, snippet: str) -> None:
+    (job,) = stack(f"services: {{a: {{image: x, x-pyswarm: {{schedule: '{snippet}'}}}}}}").services
+    assert job.cron == CronSchedule(schedule=snippet)
+    assert parse(snippet).next_after(0.0) is not None
 
 
 def test_unsupported_attributes_cause_a_warning(stack: Convert) -> None:
@@ -508,7 +508,7 @@ services:
 
 
 @pytest.mark.parametrize(
-    ("said", "path"),
+    ("snippet", "path"),
     [
         ("cpu_percent: 50", "cpu_percent"),
         ("logging: {driver: awslogs}", "logging"),
@@ -521,10 +521,10 @@ services:
     ],
 )
 def test_unsupported_attributes_that_restrict_a_container_are_refused(
-    stack: Convert, said: str, path: str
+    stack: Convert, snippet: str, path: str
 ) -> None:
     with pytest.raises(ComposeErrors) as caught:
-        stack(f"services:\n  b: {{image: x}}\n  a: {{{said}, image: x}}\n")
+        stack(f"services:\n  b: {{image: x}}\n  a: {{{snippet}, image: x}}\n")
     (problem,) = caught.value.problems
     assert (problem.path, problem.position.line) == (f"services.a.{path}", 3)
 
@@ -628,7 +628,7 @@ def test_valid_image_names_are_accepted(stack: Convert, image: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "message"),
+    ("snippet", "message"),
     [
         ("{schedule: '0 3 * *'}", "has 4 fields, not 5"),
         ("{schedule: {time_zone: UTC}}", '"cron" is missing'),
@@ -639,9 +639,9 @@ def test_valid_image_names_are_accepted(stack: Convert, image: str) -> None:
         ("{rebalance: always}", "is not one of off, gentle"),
     ],
 )
-def test_mistakes_in_x_pyswarm(stack: Convert, said: str, message: str) -> None:
+def test_mistakes_in_x_pyswarm(stack: Convert, snippet: str, message: str) -> None:
     with pytest.raises(ComposeErrors, match=message):
-        stack(f"services: {{a: {{image: x, x-pyswarm: {said}}}}}")
+        stack(f"services: {{a: {{image: x, x-pyswarm: {snippet}}}}}")
 
 
 KEPT = """
@@ -651,18 +651,18 @@ volumes: {{data: {{x-pyswarm: {}}}}}
 
 
 def test_volume_replication_and_backup_settings_are_converted(stack: Convert) -> None:
-    said = (
+    snippet = (
         "{copies: 2, every: 1m, failover: 2m, before: psql -c checkpoint, after: [sh, -c, b], "
         "backup: {to: '/b', secret: s, every: 24h, keep: {daily: 7}}}"
     )
-    (spec,) = stack(KEPT.format(said)).volumes
+    (spec,) = stack(KEPT.format(snippet)).volumes
     assert (spec.copies, spec.every, spec.failover) == (2, 60.0, 120.0)
     assert (spec.before, spec.after) == (("psql", "-c", "checkpoint"), ("sh", "-c", "b"))
     assert spec.backup == BackupSpec(to="/b", secret="s", every=86400.0, keep={"daily": "7"})
 
 
 @pytest.mark.parametrize(
-    ("said", "words"),
+    ("snippet", "words"),
     [
         ("{copies: 2, per_node: true}", "gives each node its own"),
         ("{every: 5m}", "set `copies: 2`"),
@@ -674,9 +674,11 @@ def test_volume_replication_and_backup_settings_are_converted(stack: Convert) ->
         ("{backup: {to: /b}}", "secret"),
     ],
 )
-def test_invalid_replication_and_backup_settings_are_refused(stack: Convert, said: str, words: str) -> None:
+def test_invalid_replication_and_backup_settings_are_refused(
+    stack: Convert, snippet: str, words: str
+) -> None:
     with pytest.raises(ComposeErrors, match=words):
-        stack(KEPT.format(said))
+        stack(KEPT.format(snippet))
 
 
 @pytest.mark.parametrize(
@@ -762,12 +764,12 @@ def test_an_invalid_log_server_address_is_refused(stack: Convert, address: str) 
 
 
 @pytest.mark.parametrize(
-    ("said", "words"),
+    ("snippet", "words"),
     [
         ("{name: 'a/b'}", "name: 'a/b' must start"),
         ("{driver: macvlan, driver_opts: {parent: eth0}}", "ipam: give"),
     ],
 )
-def test_an_invalid_network_is_reported_at_its_line(stack: Convert, said: str, words: str) -> None:
+def test_an_invalid_network_is_reported_at_its_line(stack: Convert, snippet: str, words: str) -> None:
     with pytest.raises(ComposeErrors, match=f"compose.yml:2:12: networks.n: {words}"):
-        stack(f"services: {{a: {{image: x, networks: [n]}}}}\nnetworks: {{n: {said}}}")
+        stack(f"services: {{a: {{image: x, networks: [n]}}}}\nnetworks: {{n: {snippet}}}")

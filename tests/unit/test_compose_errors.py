@@ -296,7 +296,7 @@ def test_variables_from_the_environment_and_env_files(
 
 
 @pytest.mark.parametrize(
-    ("said", "path"),
+    ("snippet", "path"),
     [
         ("links: [q]", "services.a.links"),
         ("ipc: 'service:q'", "services.a.ipc"),
@@ -305,8 +305,10 @@ def test_variables_from_the_environment_and_env_files(
         ("depends_on: [q]", "services.a.depends_on.q"),
     ],
 )
-def test_undefined_services_are_reported_where_they_are_named(tmp_path: Path, said: str, path: str) -> None:
-    problems = _problems(tmp_path, {"compose.yml": f"services: {{a: {{image: x, {said}}}}}"})
+def test_undefined_services_are_reported_where_they_are_named(
+    tmp_path: Path, snippet: str, path: str
+) -> None:
+    problems = _problems(tmp_path, {"compose.yml": f"services: {{a: {{image: x, {snippet}}}}}"})
     assert [problem.split(": ", 1)[1] for problem in problems] == [f'{path}: service "q" is not defined']
 
 
@@ -477,7 +479,7 @@ def test_yaml_output_omits_nulls_that_older_parsers_refuse(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize(
-    ("text", "way_out"),
+    ("text", "hint"),
     [
         ("web: {image: x}", 'services belong under "services:"'),
         ("services: {a: {image: x, update_config: {}}}", 'write "deploy.update_config"'),
@@ -485,8 +487,8 @@ def test_yaml_output_omits_nulls_that_older_parsers_refuse(tmp_path: Path) -> No
         ("services: {a: {image: '${IMAGE}'}}", "${IMAGE} is empty"),
     ],
 )
-def test_common_mistakes_get_a_hint(tmp_path: Path, text: str, way_out: str) -> None:
-    assert way_out in "\n".join(_problems(tmp_path, {"compose.yml": text}))
+def test_common_mistakes_get_a_hint(tmp_path: Path, text: str, hint: str) -> None:
+    assert hint in "\n".join(_problems(tmp_path, {"compose.yml": text}))
 
 
 def test_consistency_in_a_short_volume_is_no_mistake(tmp_path: Path) -> None:

@@ -88,7 +88,7 @@ EXAMPLES: dict[str, Any] = {
     **{f"{kind}.*.mode": "0400" for kind in ("configs", "secrets")},
 }
 """Example values for fields that need a special format."""
-BESIDE: dict[str, dict[str, Any]] = {
+REQUIRED_SIBLINGS: dict[str, dict[str, Any]] = {
     "configs.*": {"source": "n"},
     "secrets.*": {"source": "n"},
     "deploy.resources.reservations.generic_resources.*.discrete_resource_spec": {"kind": "g", "value": 1},
@@ -102,7 +102,7 @@ BESIDE: dict[str, dict[str, Any]] = {
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},
 }
 """The other keys that a mapping requires in addition to the field under test."""
-AROUND: dict[str, dict[str, Any]] = {
+REQUIRED_SERVICE_KEYS: dict[str, dict[str, Any]] = {
     "x-pyswarm": {
         "cpus": 1,
         "mem_limit": "1g",
@@ -110,9 +110,9 @@ AROUND: dict[str, dict[str, Any]] = {
     }
 }
 """Other service keys that are required, by the first segment of the field's path."""
-SAME = {"env_file.*.required": "it matters where there is no such file"}
+NO_EFFECT = {"env_file.*.required": "it matters where there is no such file"}
 """Fields that are allowed to have no effect on a stack, each with the reason."""
-GONE = object()
+OMITTED = object()
 """A sentinel value that leaves the field out."""
 
 
@@ -149,11 +149,13 @@ def placed(shape: Shape, path: str, steps: list[str], what: Any) -> Any:
     step, rest = steps[0], steps[1:]
     if isinstance(shape, Obj):
         whole = {key: value(f"{path}.{key}".strip("."), shape.fields[key]) for key in required(shape)}
-        whole |= BESIDE.get(path, {}) | BESIDE.get(f"{path}.{step}" if not rest else "", {})
+        whole |= REQUIRED_SIBLINGS.get(path, {}) | REQUIRED_SIBLINGS.get(
+            f"{path}.{step}" if not rest else "", {}
+        )
         whole |= {"domains": ["a.localhost"]} if (path, step) == ("x-pyswarm", "canary") else {}
         inner = placed(shape.fields[step], f"{path}.{step}".strip("."), rest, what)
         whole.pop(step, None)
-        return whole if inner is GONE else {**whole, step: inner}
+        return whole if inner is OMITTED else {**whole, step: inner}
     if isinstance(shape, ListOf):
         return [placed(shape.inner, f"{path}.*", rest, what)]
     if isinstance(shape, MapOf):
@@ -185,17 +187,17 @@ def test_no_field_is_dropped_silently(tmp_path: Path) -> None:
     paths = [path for path, _ in named]
     dropped: list[str] = []
     for path, shape in named:
-        if any(f"services.*.{path}.".startswith(f"{known}.") for known in SUPPORT) or path in SAME:
+        if any(f"services.*.{path}.".startswith(f"{known}.") for known in SUPPORT) or path in NO_EFFECT:
             continue
         if any(other.startswith(f"{path}.") for other in paths):
             continue
-        around, steps = AROUND.get(path.split(".")[0], {}), path.split(".")
+        around, steps = REQUIRED_SERVICE_KEYS.get(path.split(".")[0], {}), path.split(".")
         there = {**around, **placed(SERVICE, "", steps, value(path, shape))}
-        specs, said = result(tmp_path, there)
-        before = result(tmp_path, {**around, **placed(SERVICE, "", steps, GONE)})
-        if specs is None or (specs, said) == before:
+        specs, messages = result(tmp_path, there)
+        before = result(tmp_path, {**around, **placed(SERVICE, "", steps, OMITTED)})
+        if specs is None or (specs, messages) == before:
             dropped.append(
-                f"{path}: {json.dumps(there)}: {'refused at ' + str(said) if specs is None else 'dropped'}"
+                f"{path}: {json.dumps(there)}: {'refused at ' + str(messages) if specs is None else 'dropped'}"
             )
     assert not dropped, "\n".join(dropped)
 
@@ -205,7 +207,9 @@ def test_each_field_is_checked_from_inside_a_container() -> None:
     services = yaml.safe_load(test_container_fields.STACK)["services"].values()
     seen = {field for service in services for field in service}
     refused = {f for f in SERVICE.fields if (s := SUPPORT.get(f"services.*.{f}")) and s.kind != "differs"}
-    elsewhere = {field for fields in test_container_fields.ELSEWHERE.values() for field in fields.split()}
+    elsewhere = {
+        field for fields in test_container_fields.TESTED_ELSEWHERE.values() for field in fields.split()
+    }
     assert SERVICE.fields.keys() == seen | refused | elsewhere
     assert not seen & elsewhere
-    assert all((ROOT / place).exists() for place in test_container_fields.ELSEWHERE)
+    assert all((ROOT / place).exists() for place in test_container_fields.TESTED_ELSEWHERE)

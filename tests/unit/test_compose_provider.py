@@ -101,13 +101,13 @@ async def test_a_failing_or_missing_provider_program_is_an_error(project: Projec
 
 
 def test_the_providers_metadata_selects_its_options(project: Project) -> None:
-    said = b'{"up": {"parameters": [{"name": "size", "required": true}]}, "down": {"parameters": []}}'
-    known = compose_provider.parsed_metadata(said, "up")
+    metadata = b'{"up": {"parameters": [{"name": "size", "required": true}]}, "down": {"parameters": []}}'
+    known = compose_provider.parsed_metadata(metadata, "up")
     assert known == Metadata(frozenset(["size"]), ("size",))
     provider = project.services["cache"].provider
     assert provider is not None
     assert compose_provider.arguments("p", "cache", provider, "up", known)[3:] == ["--size=10", "cache"]
-    nothing = compose_provider.parsed_metadata(said, "down")
+    nothing = compose_provider.parsed_metadata(metadata, "down")
     assert compose_provider.arguments("p", "cache", provider, "down", nothing)[3:] == ["cache"]
     every = compose_provider.parsed_metadata(b"what?", "up")
     assert compose_provider.arguments("p", "cache", provider, "up", every)[3:] == [

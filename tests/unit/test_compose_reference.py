@@ -28,9 +28,12 @@ def test_the_support_table_lists_only_known_attributes() -> None:
 
 
 def test_an_attribute_has_the_type_of_its_shape() -> None:
-    said = {"x-pyswarm": {"schedule": {"cron": "@daily", "starting_deadline": "1m30s"}}, "shm_size": "1024"}
+    attributes = {
+        "x-pyswarm": {"schedule": {"cron": "@daily", "starting_deadline": "1m30s"}},
+        "shm_size": "1024",
+    }
     service = model(Service).model_validate(
-        {**said, "secrets": [{"source": "s", "mode": "0440"}], "x-own": 1}
+        {**attributes, "secrets": [{"source": "s", "mode": "0440"}], "x-own": 1}
     )
     assert isinstance(service, BaseModel)
     found = cast("Service", service)

@@ -221,7 +221,7 @@ async def test_confidential_fields_appear_in_no_response() -> None:
     secret = b"very-secret-payload"
     async with leading(objects=[node("n1")]) as leader:
         answers: list[Any] = []
-        seen, told = asyncio.Event(), asyncio.Event()
+        seen, notified = asyncio.Event(), asyncio.Event()
 
         async def watch() -> None:
             async for event in leader.control.events(EventsRequest(snapshot=True), ADMIN):
@@ -229,7 +229,7 @@ async def test_confidential_fields_appear_in_no_response() -> None:
                 if event.action == "synced":
                     seen.set()
                 elif seen.is_set() and event.kind == "cluster":
-                    told.set()
+                    notified.set()
 
         watching = asyncio.ensure_future(watch())
         await seen.wait()
@@ -255,7 +255,7 @@ async def test_confidential_fields_appear_in_no_response() -> None:
             await update(leader, "cluster", cluster, cluster=replace(cluster.spec, task_history_limit=1))
         )
         answers.append(await leader.control.info(Empty(), ADMIN))
-        await told.wait()
+        await notified.wait()
         async for event in _some(leader.control.events(EventsRequest(after=1), ADMIN), 5):
             answers.append(event)
         watching.cancel()

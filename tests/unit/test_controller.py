@@ -53,7 +53,7 @@ class Rig:
     store: Store
     controller: Controller
     task: asyncio.Task[None]
-    told: list[tuple[int, list[Changed]]] = field(default_factory=list[tuple[int, list[Changed]]])
+    notifications: list[tuple[int, list[Changed]]] = field(default_factory=list[tuple[int, list[Changed]]])
 
     def names(self) -> list[str]:
         return sorted(s.spec.name for s in self.controller.state.view.services())
@@ -73,7 +73,7 @@ async def running(*reconcilers: Reconciler, store: Store | None = None) -> Async
     store = store or Store()
     controller = Controller(store, State(SeededIds()), reconcilers, SystemClock())
     rig = Rig(store, controller, asyncio.ensure_future(controller.run()))
-    controller.observe(lambda revision, changes: rig.told.append((revision, list(changes))))
+    controller.observe(lambda revision, changes: rig.notifications.append((revision, list(changes))))
     try:
         async with asyncio.timeout(10):
             await controller.loaded.wait()
@@ -207,7 +207,9 @@ async def test_a_stale_write_is_retried_on_the_current_state() -> None:
         assert changed.spec_version == 71
         assert await rig.stored() == await rig.shown()
         assert any(
-            isinstance(c.after, Service) and c.after.spec_version == 70 for _, cs in rig.told for c in cs
+            isinstance(c.after, Service) and c.after.spec_version == 70
+            for _, cs in rig.notifications
+            for c in cs
         )
 
 
@@ -235,7 +237,7 @@ async def test_after_a_commit_of_unknown_outcome_the_state_is_read_again(happene
             ["web"] if happened else []
         )
         assert await rig.stored() == await rig.shown()
-        seen = [c.obj.id for _, changes in rig.told for c in changes if isinstance(c.obj, Service)]
+        seen = [c.obj.id for _, changes in rig.notifications for c in changes if isinstance(c.obj, Service)]
         assert len(seen) == happened
 
 
@@ -376,7 +378,7 @@ async def test_a_huge_round_is_split_and_the_requests_stay_whole(monkeypatch: py
         await rig.controller.submit(many)
         assert rig.store.commits == [14, 10, 4]
         assert await rig.stored() == await rig.shown()
-        assert len(rig.told) == 1
+        assert len(rig.notifications) == 1
 
 
 async def test_a_split_that_fails_half_way_keeps_what_is_committed(monkeypatch: pytest.MonkeyPatch) -> None:

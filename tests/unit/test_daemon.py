@@ -38,7 +38,7 @@ def nothing(*given: object, **named: object) -> None:
     """A no-op that replaces a step which would change the machine."""
 
 
-def _noting(done: list[str], word: str) -> Callable[[object], None]:
+def _recorder(done: list[str], word: str) -> Callable[[object], None]:
     return lambda config: done.append(word)
 
 
@@ -147,7 +147,7 @@ def test_the_last_manager_waits_for_nobody_when_it_leaves(
     for name in ("stop", "take_down"):
         monkeypatch.setattr(leaving, name, nothing)
     monkeypatch.setattr(leaving, "NOTIFY_TIMEOUT", 0.2)
-    untold: dict[tuple[str, ...], int] = {}
+    unreported: dict[tuple[str, ...], int] = {}
     for managers in ((), ("127.0.0.1:2378",), ("127.0.0.1:2378", "127.0.0.1:9")):
         config = NodeConfig(
             node_id="n1",
@@ -159,9 +159,9 @@ def test_the_last_manager_waits_for_nobody_when_it_leaves(
         )
         tmp_path.mkdir(exist_ok=True)
         nodeconfig.save(config)
-        untold[managers] = len(leaving.leave(tmp_path, tmp_path / "run", force=True))
+        unreported[managers] = len(leaving.leave(tmp_path, tmp_path / "run", force=True))
         assert not (tmp_path / "node.json").exists()
-    assert list(untold.values()) == [0, 0, 1]
+    assert list(unreported.values()) == [0, 0, 1]
 
 
 def test_changing_one_setting_keeps_concurrent_changes_to_others(tmp_path: Path) -> None:
@@ -201,7 +201,7 @@ def test_force_new_cluster_is_for_managers_and_keeps_their_address(
     monkeypatch.setattr(initializing, "check_machine", lambda: None)
     done: list[str] = []
     for name in ("stop", "start"):
-        monkeypatch.setattr(initializing, name, _noting(done, name))
+        monkeypatch.setattr(initializing, name, _recorder(done, name))
     monkeypatch.setattr(initializing, "_wait_ready", lambda config: InitResult("n1", "", "", ""))
     options = InitOptions(state_dir=tmp_path, force_new_cluster=True)
     for part in ("manager", "certs"):

@@ -422,8 +422,8 @@ def test_built_in_networks_stay_while_they_are_needed() -> None:
 
 def test_a_node_is_removed_when_it_is_down_and_its_tasks_end() -> None:
     ready = Node(id="n1", spec=NodeSpec(name="n1"), status=NodeStatus(state=NodeState.READY))
-    boss = Node(id="m1", spec=NodeSpec(name="m1", role="manager"), role="manager")
-    world = World(ready, boss, Task(id="t1", service_id="s", node_id="n1"))
+    manager = Node(id="m1", spec=NodeSpec(name="m1", role="manager"), role="manager")
+    world = World(ready, manager, Task(id="t1", service_id="s", node_id="n1"))
     with pytest.raises(Conflict, match="not down"):
         world.remove("node", "n1")
     with pytest.raises(Conflict, match="demote it first"):

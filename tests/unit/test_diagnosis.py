@@ -101,7 +101,7 @@ def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
 
 
 @pytest.mark.parametrize(
-    ("trouble", "way"),
+    ("problem", "way"),
     [
         ("no suitable node (2 nodes: 2 insufficient memory)", "reservations"),
         ("no suitable node (1 node: 1 not matching node.labels.disk==ssd)", "placement constraint"),
@@ -113,15 +113,15 @@ def test_a_pending_task_does_not_suggest_checking_another_service() -> None:
         ("nobody knows", ""),
     ],
 )
-def test_each_problem_has_its_advice(trouble: str, way: str) -> None:
-    found = advice(trouble, "web")
+def test_each_problem_has_its_advice(problem: str, way: str) -> None:
+    found = advice(problem, "web")
     assert way in found
     assert bool(found) == bool(way)
 
 
 def test_nodes() -> None:
-    well = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
-    assert (well.well, well.said) == (True, ("Healthy: it has 1 task.",))
+    healthy = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
+    assert (healthy.well, healthy.said) == (True, ("Healthy: it has 1 task.",))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0, message="no heartbeat"))
     found = diagnosis.node(down, cluster())
     assert found.said[0] == "Down for about a minute: no heartbeat."
@@ -195,5 +195,5 @@ def test_a_one_shot_service_is_reported_as_completed() -> None:
 
 
 def test_a_node_with_a_duplicate_name_is_referred_to_by_id() -> None:
-    former = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
-    assert "node rm --force former" in diagnosis.node(former, cluster(former=former)).todo[0]
+    previous = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
+    assert "node rm --force former" in diagnosis.node(previous, cluster(former=previous)).todo[0]

@@ -153,8 +153,8 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         try:
             await leader.put(replace(node("n2"), manager_status=ManagerStatus(api="10.0.0.2:2378")))
-            told = await asyncio.wait_for(anext(messages), 5)
-            assert told.heartbeat_period == 0.1
+            message = await asyncio.wait_for(anext(messages), 5)
+            assert message.heartbeat_period == 0.1
             session = leader.dispatcher._sessions["n1"]  # pyright: ignore[reportPrivateUsage]
             overdue = leader.dispatcher._overdue  # pyright: ignore[reportPrivateUsage]
             assert not overdue(session, session.last_beat + 1.9 * LONE_PERIOD), "it beats rarely still"
@@ -202,8 +202,8 @@ async def test_the_machine_of_a_down_node_is_probed_until_it_stops_answering(
         return there & set(hosts)
 
     silent = NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7")
-    former = replace(node("n1"), status=silent)  # a previous leader recorded this state
-    async with leading(objects=[former, node("n2")]) as leader:
+    previous = replace(node("n1"), status=silent)  # a previous leader recorded this state
+    async with leading(objects=[previous, node("n2")]) as leader:
         async with (
             run_concurrently(machines.MachineProber(leader.controller, answering).run()),
             asyncio.timeout(10),
@@ -376,8 +376,8 @@ async def test_a_stopping_task_is_released_when_other_nodes_no_longer_send_to_it
         assert (await anext(own)).released == ()
         number = (await anext(other)).acknowledge
         assert number
-        said = UpdateStatusRequest(session_id=sessions[1][0].session_id, applied=number)
-        await leader.dispatcher.update_status(said, peer("n2"))
+        request = UpdateStatusRequest(session_id=sessions[1][0].session_id, applied=number)
+        await leader.dispatcher.update_status(request, peer("n2"))
         assert await anext(own) == Assignments(complete=False, sequence=2, released=("t1",))
         await own.aclose()
         await other.aclose()
@@ -473,9 +473,9 @@ async def test_usage_stats_are_kept_only_for_a_nodes_own_running_tasks() -> None
         objects=[node("n1"), task("t1", "n1"), task("t2", "n2"), task("t3", "n1", TaskState.FAILED)]
     ) as leader:
         session, kept = await register(leader, "n1")
-        figures = tuple(ContainerStats(task_id=id) for id in ("t1", "t2", "t3", "t4"))
+        stats = tuple(ContainerStats(task_id=id) for id in ("t1", "t2", "t3", "t4"))
         await leader.dispatcher.update_status(
-            UpdateStatusRequest(session_id=session.session_id, stats=figures), peer("n1")
+            UpdateStatusRequest(session_id=session.session_id, stats=stats), peer("n1")
         )
         assert list(leader.dispatcher.stats) == ["t1"]
         await report(leader, session, "n1", ("t1", TaskStatus(state=TaskState.COMPLETE)))

@@ -68,8 +68,10 @@ UPDATES = ("swarm update", "swarm ca")
 def _default(option: click.Option, recorded: str) -> bool:
     if recorded in ("", *NO_DEFAULT) or option.hidden:
         return True
-    said = str(option.default).lower()
-    return said == recorded or f"{said}0m0s" == recorded or f"(default {recorded}" in (option.help or "")
+    default = str(option.default).lower()
+    return (
+        default == recorded or f"{default}0m0s" == recorded or f"(default {recorded}" in (option.help or "")
+    )
 
 
 @pytest.mark.parametrize("name", list(RECORDED))

@@ -49,12 +49,12 @@ async def test_responses_have_every_field_with_its_type(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "told"),
+    ("value", "expected"),
     [
         ({"Name": "x", "MaximumRetryCount": True}, ".MaximumRetryCount: True is no int"),
         ({"Name": "x"}, ".MaximumRetryCount is missing"),
         ([], ": [] is no object"),
     ],
 )
-def test_the_schema_check_detects_mismatches(value: object, told: str) -> None:
-    assert list(problems(json.loads(json.dumps(value)), "RestartPolicy")) == [told]
+def test_the_schema_check_detects_mismatches(value: object, expected: str) -> None:
+    assert list(problems(json.loads(json.dumps(value)), "RestartPolicy")) == [expected]

@@ -86,8 +86,8 @@ def test_acme_settings_are_checked_kept_and_reset(swarm, tmp_path) -> None:
 
 async def test_a_stack_operator_sees_and_renews_only_their_own_domains() -> None:
     async with cluster(*OBJECTS[1:]) as swarm:
-        ann = await swarm.person("ann", SHOP, Grant(role="viewer", stack="blog"))
-        bob = await swarm.person("bob", SHOP)
+        ann = await swarm.user("ann", SHOP, Grant(role="viewer", stack="blog"))
+        bob = await swarm.user("bob", SHOP)
         assert {each.stack for each in (await swarm.api.domains(Empty(), bob)).domains} == {"shop"}
         for peer, error in ((ann, PermissionDenied), (bob, NotFound)):
             with pytest.raises(error):

@@ -23,7 +23,7 @@ from pyswarm.objects import Grant, NodeState, ProxyReport, RouteTraffic, Secret,
 from pyswarm.specs import ClusterSpec, EndpointSpec, PortConfig, Route, SecretSpec, ServiceSpec
 from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
-from tests.unit.test_assignments import Cell
+from tests.unit.test_assignments import TrackedCluster
 from tests.unit.test_rbac import ROOT, SHOP, cluster, of, service
 from tests.unit.test_rest_metrics import samples, value
 
@@ -207,7 +207,7 @@ async def test_a_domain_is_refused_while_a_manager_runs_the_previous_release():
 
 
 def test_an_agent_of_the_previous_release_gets_routes_and_keys_only_after_its_upgrade():
-    cell = Cell()
+    cell = TrackedCluster()
     current, owner = cell.rounds.view.node("a"), rounds.service("web")
     cell.rounds.put(of_previous_release(current), replace(owner, spec=routed(owner.spec, "a.test")))
     cell.open("a", "b")
@@ -220,7 +220,7 @@ def test_an_agent_of_the_previous_release_gets_routes_and_keys_only_after_its_up
 @pytest.mark.parametrize("address", ["blog.a.test/admin", "*.a.test", "eu.wild.test"])
 async def test_an_operator_cannot_take_part_of_another_stacks_domain(address):
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         await c.create(ROOT, service=routed(service("blog"), "blog.a.test", "*.wild.test"))
         web = await c.create(ann, service=routed(service(), "shop.a.test"))
         with pytest.raises(PermissionDenied, match="outside stack shop"):
@@ -231,7 +231,7 @@ async def test_an_operator_cannot_take_part_of_another_stacks_domain(address):
 
 async def test_an_operator_cannot_use_another_stacks_secret_or_read_its_requests():
     async with cluster() as c:
-        ann = await c.person("ann", SHOP, Grant(role="viewer", stack="news"))
+        ann = await c.user("ann", SHOP, Grant(role="viewer", stack="news"))
         await c.create(ROOT, secret=of("blog", "tls", SecretSpec, data=b"x"))
         blog, web = [await c.create(ROOT, service=service(name)) for name in ("blog", "shop")]
         with pytest.raises(PermissionDenied, match="secret blog_tls"):
@@ -284,7 +284,7 @@ def test_the_first_published_port_replaces_only_tasks_that_are_not_on_the_ingres
 
 
 def test_nodes_follow_the_healthy_tasks_of_services_with_domains():
-    cell = Cell(spec=ClusterSpec(ingress_node_selector=("node.labels.edge!=c",)))
+    cell = TrackedCluster(spec=ClusterSpec(ingress_node_selector=("node.labels.edge!=c",)))
     cell.open("a", "b", "c")
     owner = rounds.service("web", networks=["net"])
     owner = replace(owner, spec=routed(owner.spec, "a.test", basic_auth="sec"))
@@ -293,7 +293,7 @@ def test_nodes_follow_the_healthy_tasks_of_services_with_domains():
         """Return what node b's proxy has, after checking that each node's deltas add up to its complete set."""
         cell.deltas()
         for node_id, tables in cell.tables.items():
-            assert (tables.proxy if tables.proxy.services else None) == cell.told(node_id).proxy
+            assert (tables.proxy if tables.proxy.services else None) == cell.assignments_of(node_id).proxy
         assert not cell.tables["c"].proxy.services
         return [(t.task_id, t.port) for each in cell.tables["b"].proxy.services for t in each.targets]
 

@@ -20,7 +20,7 @@ from pyswarm.objects import (
 )
 
 S = TaskState
-NEWS = Assignments(complete=False, network_changes=(NetworkChange(network_id="net"),))
+NETWORK_DELTA = Assignments(complete=False, network_changes=(NetworkChange(network_id="net"),))
 OTHERS = Assignments(complete=False, network_changes=(NetworkChange(network_id="another"),))
 PORTS = Assignments(complete=False, ingress_changes=(IngressChange(service_id="s"),))
 
@@ -43,14 +43,16 @@ def begin(
     draining: ConnectionDraining, *changes: Changed, deaf: Iterable[str] = (), **deltas: Assignments
 ) -> Mapping[str, tuple[int, tuple[str, ...]]]:
     """Return what each node is asked to acknowledge, and which of its tasks are released immediately."""
-    told = draining.begin(changes, deltas, deaf)
-    assert {id: replace(delta, acknowledge=0, released=()) for id, delta in told.items()} == deltas
-    return {id: (delta.acknowledge, delta.released) for id, delta in told.items()}
+    sent = draining.begin(changes, deltas, deaf)
+    assert {id: replace(delta, acknowledge=0, released=()) for id, delta in sent.items()} == deltas
+    return {id: (delta.acknowledge, delta.released) for id, delta in sent.items()}
 
 
 def test_released_when_the_last_node_has_applied_its_tables() -> None:
     draining = ConnectionDraining()
-    asked = begin(draining, desired_state_change(running()), own=NEWS, a=NEWS, b=PORTS, c=OTHERS)
+    asked = begin(
+        draining, desired_state_change(running()), own=NETWORK_DELTA, a=NETWORK_DELTA, b=PORTS, c=OTHERS
+    )
     assert asked == {"own": (0, ()), "a": (1, ()), "b": (1, ()), "c": (0, ())}
     assert draining.applied("a", 1) == {}
     assert draining.applied("a", 1) == {}
@@ -59,7 +61,7 @@ def test_released_when_the_last_node_has_applied_its_tables() -> None:
 
 
 def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
-    assert begin(ConnectionDraining(), desired_state_change(running()), own=NEWS, c=OTHERS) == {
+    assert begin(ConnectionDraining(), desired_state_change(running()), own=NETWORK_DELTA, c=OTHERS) == {
         "own": (0, ("t",)),
         "c": (0, ()),
     }
@@ -67,14 +69,16 @@ def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
 
 def test_a_disconnected_node_prevents_an_early_release() -> None:
     draining = ConnectionDraining()
-    assert begin(draining, desired_state_change(running()), own=NEWS, a=NEWS, deaf=["away"])["own"] == (0, ())
+    assert begin(
+        draining, desired_state_change(running()), own=NETWORK_DELTA, a=NETWORK_DELTA, deaf=["away"]
+    )["own"] == (0, ())
     assert draining.applied("a", 1) == {}
 
 
 def test_acknowledging_a_later_table_covers_earlier_ones_but_not_the_reverse() -> None:
     draining = ConnectionDraining()
-    begin(draining, desired_state_change(running("t1")), own=NEWS, a=NEWS)
-    begin(draining, desired_state_change(running("t2", "other")), own=NEWS, a=NEWS)
+    begin(draining, desired_state_change(running("t1")), own=NETWORK_DELTA, a=NETWORK_DELTA)
+    begin(draining, desired_state_change(running("t2", "other")), own=NETWORK_DELTA, a=NETWORK_DELTA)
     assert draining.applied("a", 1) == {"own": ("t1",)}
     assert draining.applied("own", 2) == {}
     assert draining.applied("a", 2) == {"other": ("t2",)}
@@ -83,8 +87,8 @@ def test_acknowledging_a_later_table_covers_earlier_ones_but_not_the_reverse() -
 @pytest.mark.parametrize("end", [None, replace(running(), status=TaskStatus(state=S.FAILED))])
 def test_a_task_that_has_ended_is_forgotten(end: Task | None) -> None:
     draining = ConnectionDraining()
-    begin(draining, desired_state_change(running()), own=NEWS, a=NEWS)
-    begin(draining, Changed(running(), end), own=NEWS, a=NEWS)
+    begin(draining, desired_state_change(running()), own=NETWORK_DELTA, a=NETWORK_DELTA)
+    begin(draining, Changed(running(), end), own=NETWORK_DELTA, a=NETWORK_DELTA)
     assert draining.applied("a", 2) == {}
 
 
@@ -99,4 +103,7 @@ def test_a_task_that_has_ended_is_forgotten(end: Task | None) -> None:
     ids=["it is new", "it goes on", "it got no requests yet", "it was told before"],
 )
 def test_other_task_changes_need_no_draining(changed: Changed) -> None:
-    assert begin(ConnectionDraining(), changed, own=NEWS, a=NEWS) == {"own": (0, ()), "a": (0, ())}
+    assert begin(ConnectionDraining(), changed, own=NETWORK_DELTA, a=NETWORK_DELTA) == {
+        "own": (0, ()),
+        "a": (0, ()),
+    }

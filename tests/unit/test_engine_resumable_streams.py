@@ -50,7 +50,7 @@ SYNCED = EventMessage(action="synced")
 
 
 @pytest.fixture(autouse=True)
-def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def _no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resuming, "PAUSE", 0.0)
 
 
@@ -58,8 +58,10 @@ async def test_changes_during_a_leader_change_are_sent_by_the_next_leader() -> N
     first = [event("exists", "a"), event("exists", "b"), event("exists", "c"), SYNCED, event("remove", "c")]
     second = [event("exists", "a"), event("exists", "b", "2"), event("exists", "d")]
     leaders = Leaders([[event("exists", "a")], first, second, [*second, SYNCED, event("create", "e")]])
-    told = [(each.action, each.id) async for each in resumable_streams.objects(cast("Client", leaders), [])]
-    assert told == [
+    received = [
+        (each.action, each.id) async for each in resumable_streams.objects(cast("Client", leaders), [])
+    ]
+    assert received == [
         *(("exists", id) for id in "abc"),
         ("synced", ""),
         ("remove", "c"),
@@ -84,8 +86,8 @@ async def test_followed_logs_resume_without_duplicate_lines() -> None:
     ]
     leaders = Leaders([before, after])
     wanted = LogsRequest(follow=True, tail=5)
-    told = [each.data async for each in resuming.log_lines(cast("Client", leaders), wanted)]
-    assert told == [b"a", b"b", b"x", b"c", b"y"]
+    received = [each.data async for each in resuming.log_lines(cast("Client", leaders), wanted)]
+    assert received == [b"a", b"b", b"x", b"c", b"y"]
     assert leaders.asked[1] == replace(wanted, tail=-1, since=pytest.approx(4.999999, abs=1e-8))
     with pytest.raises(Unavailable):
         [each async for each in resuming.log_lines(cast("Client", Leaders([before, after])), LogsRequest())]
@@ -98,5 +100,5 @@ def test_events_that_happened_without_a_leader_are_delivered() -> None:
     memory.synced = True
     memory.mark_disconnected()
     seen = [event("exists", "a"), event("exists", "d"), SYNCED, event("remove", "a")]
-    told = [(each["Action"], each["Actor"]["ID"]) for one in seen for each in memory.messages(one)]
-    assert told == [("create", "d"), ("remove", "b"), ("remove", "c"), ("remove", "a")]
+    received = [(each["Action"], each["Actor"]["ID"]) for one in seen for each in memory.messages(one)]
+    assert received == [("create", "d"), ("remove", "b"), ("remove", "c"), ("remove", "a")]

@@ -45,7 +45,7 @@ def test_unsupported_etcd_versions(version: tuple[int, int, int], reason: str) -
 
 
 @pytest.mark.parametrize(
-    ("former", "version", "way_out"),
+    ("previous", "version", "hint"),
     [
         ("", (3, 4, 23), ""),
         ("", (3, 5, 16), ""),
@@ -61,12 +61,12 @@ def test_unsupported_etcd_versions(version: tuple[int, int, int], reason: str) -
     ],
 )
 def test_data_of_an_incompatible_etcd_version_is_refused(
-    former: str, version: tuple[int, int, int], way_out: str
+    previous: str, version: tuple[int, int, int], hint: str
 ) -> None:
-    if not way_out:
-        return check_data(former, version)
-    with pytest.raises(Fatal, match=way_out):
-        check_data(former, version)
+    if not hint:
+        return check_data(previous, version)
+    with pytest.raises(Fatal, match=hint):
+        check_data(previous, version)
     return None
 
 

@@ -80,7 +80,7 @@ async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> No
 Answer = Callable[[CfsslServer, CfsslServer, dict[str, Any]], tuple[int, bytes]]
 
 
-def of_another(body: dict[str, Any], **changes: object) -> dict[str, Any]:
+def with_changes(body: dict[str, Any], **changes: object) -> dict[str, Any]:
     return {**body, **changes}
 
 
@@ -100,7 +100,9 @@ BAD: dict[str, tuple[Answer, str]] = {
         lambda ca, other, body: (
             200,
             success(
-                ca.sign(of_another(body, subject={"CN": "m1", "names": [{"OU": "swarm-client", "O": "c1"}]}))
+                ca.sign(
+                    with_changes(body, subject={"CN": "m1", "names": [{"OU": "swarm-client", "O": "c1"}]})
+                )
             ),
         ),
         "for m1 as client",
@@ -109,17 +111,19 @@ BAD: dict[str, tuple[Answer, str]] = {
         lambda ca, other, body: (
             200,
             success(
-                ca.sign(of_another(body, subject={"CN": "m2", "names": [{"OU": "swarm-manager", "O": "c1"}]}))
+                ca.sign(
+                    with_changes(body, subject={"CN": "m2", "names": [{"OU": "swarm-manager", "O": "c1"}]})
+                )
             ),
         ),
         "for m2 as manager",
     ),
     "for another key": (
-        lambda ca, other, body: (200, success(ca.sign(of_another(body, certificate_request=request())))),
+        lambda ca, other, body: (200, success(ca.sign(with_changes(body, certificate_request=request())))),
         "another key",
     ),
     "without names": (
-        lambda ca, other, body: (200, success(ca.sign(of_another(body, hosts=["10.9.9.9"])))),
+        lambda ca, other, body: (200, success(ca.sign(with_changes(body, hosts=["10.9.9.9"])))),
         r"lacks the names 10\.0\.0\.1",
     ),
 }

@@ -76,7 +76,7 @@ async def test_a_privileged_repository_builds_like_its_administrator(shop, stack
 
 
 async def test_an_operators_repository_does_not_get_the_nodes_images(shop):
-    ann = await shop.person("ann", SHOP)
+    ann = await shop.user("ann", SHOP)
     async with building(shop, replace(BUILD, tags=("shop-web",)), ann) as command:
         sent = read(BuildInSandbox, command.args)
         assert (sent.owner, sent.local_bases) == (ann.node_id, False)
@@ -103,7 +103,7 @@ async def test_the_current_step_is_shown_to_those_who_may_view_the_stack(shop):
             (each.image, each.step, each.last_line) for each in (await shop.api.builds(Empty(), peer)).builds
         ]
 
-    ann, bob = await shop.person("ann", SHOP), await shop.person("bob", Grant(role="operator", stack="blog"))
+    ann, bob = await shop.user("ann", SHOP), await shop.user("bob", Grant(role="operator", stack="blog"))
     async with building(shop, BUILD):
         assert await steps(ROOT) == await steps(ann) == [(BUILD.tags[0], "STEP 2/2: RUN make", "cc main.c")]
         assert not await steps(bob)

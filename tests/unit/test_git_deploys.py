@@ -87,7 +87,7 @@ def announce(manager) -> None:
     manager.objects(lambda view: manager.control.follower.check_soon("shop"))
 
 
-def dealt_with(manager, commit: str) -> GitSource:
+def wait_for_commit(manager, commit: str) -> GitSource:
     eventually(lambda: source(manager).commit == commit)
     eventually(lambda: all(each.finished_at for each in history(manager)))
     return source(manager)
@@ -105,17 +105,17 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     first = repository.push("First", compose(1))
     assert f"Commit {first[:7]} is live as revision 1" in connect(swarm, repository, "--poll", "1s").stdout
 
-    broken = dealt_with(swarm, repository.push("Typo", {"compose.yml": "services:\n  web: [\n"}))
+    broken = wait_for_commit(swarm, repository.push("Typo", {"compose.yml": "services:\n  web: [\n"}))
     assert broken.failure.startswith("compose.yml:") and not broken.revision
     assert "compose.yml:" in swarm("stack", "git", "ls").stdout
     assert f"Commit {broken.commit[:7]}" in swarm("why", "shop", code=1).stdout
 
     crash = repository.push("Crash", compose(2, environment=["CRASH=1"]))
-    dealt_with(swarm, crash)
+    wait_for_commit(swarm, crash)
     assert image(swarm) == pinned(1)
 
     good = repository.push("Fix", compose(3))
-    assert not dealt_with(swarm, good).failure
+    assert not wait_for_commit(swarm, good).failure
     checked_again(swarm, repository)
     assert image(swarm) == pinned(3)
     assert [(r.trigger, r.commit, r.message, r.state) for r in history(swarm)] == [
@@ -136,7 +136,7 @@ def test_a_rollback_pauses_following_and_resuming_does_not_repeat_the_commit(swa
     connect(swarm, repository, "--poll", "0s")
     second = repository.push("Second", compose(2))
     announce(swarm)
-    dealt_with(swarm, second)
+    wait_for_commit(swarm, second)
 
     assert "pyswarm stack git resume shop" in swarm("stack", "rollback", "shop").stderr
     assert swarm("stack", "git", "ls", "--format", "{{.State}}").stdout == "paused\n"
@@ -160,7 +160,7 @@ def test_a_new_leader_finishes_an_attempt_and_the_old_one_is_refused(manager, re
         control._controller, control._builder, SystemClock(), control.follower._workspace
     )
     with part(manager, new.run):
-        dealt_with(manager, commit)
+        wait_for_commit(manager, commit)
     late = DeployRequest(
         stack="shop", services=(specs(manager)["shop_web"],), release=Release(git_attempt=old)
     )
@@ -194,12 +194,12 @@ def test_a_broken_commit_is_reported_once_and_deploys_resume_after_a_server_outa
     repository.push("First", compose(1))
     connect(swarm, repository, "--poll", "1s")
     swarm._call(lambda tx: tx.put(Channel(id="ops")))
-    typo = dealt_with(swarm, repository.push("Typo", {"compose.yml": "services: ["})).commit
+    typo = wait_for_commit(swarm, repository.push("Typo", {"compose.yml": "services: ["})).commit
     repository.down = True
     commit = repository.push("Second", compose(2))
     assert "503" in eventually(lambda: source(swarm).trouble)
     repository.down = False
-    assert not dealt_with(swarm, commit).trouble
+    assert not wait_for_commit(swarm, commit).trouble
     queued = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
     assert [each.title for each in queued] == [f"shop: commit {typo[:7]} cannot be deployed"]
 
@@ -232,7 +232,7 @@ def test_a_repository_has_only_its_users_permissions(swarm, repository):
     with pytest.raises(NotFound, match="no secret foreign"):
         connect_as(ann, secret="foreign")
     connect_as(ann)
-    assert "may not use secret foreign" in dealt_with(swarm, commit).failure
+    assert "may not use secret foreign" in wait_for_commit(swarm, commit).failure
 
     assert not call(swarm, swarm.control.git_sources(Empty(), bob)).sources
     with pytest.raises(PermissionDenied):

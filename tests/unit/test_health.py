@@ -18,7 +18,7 @@ from pyswarm.objects import Finding, ManagerStatus, Node, NodeDescription, NodeS
 
 GIB = 1 << 30
 DAY = 86_400.0
-WELL = MachineState(
+HEALTHY = MachineState(
     now=1_000 * DAY,
     kernel="6.1.0-28-amd64",
     programs={"etcd": "3.4.23", "runc": "1.1.5+ds1"},
@@ -33,11 +33,11 @@ WELL = MachineState(
 
 
 def disk(**changes: object) -> tuple[Disk, ...]:
-    return (replace(WELL.disks[0], **changes),)  # type: ignore[arg-type]  # a table of fields
+    return (replace(HEALTHY.disks[0], **changes),)  # type: ignore[arg-type]  # a table of fields
 
 
 def test_a_healthy_machine_has_no_findings() -> None:
-    assert checks.findings(WELL) == ()
+    assert checks.findings(HEALTHY) == ()
     assert checks.findings(MachineState(now=0.0)) == (), "what is not known is no fault"
 
 
@@ -82,7 +82,7 @@ def test_a_healthy_machine_has_no_findings() -> None:
 def test_each_fault_has_a_finding_and_a_fix(
     changes: dict[str, object], check: str, severe: bool, words: str
 ) -> None:
-    (found,) = checks.findings(replace(WELL, **changes))  # type: ignore[arg-type]  # a table of fields
+    (found,) = checks.findings(replace(HEALTHY, **changes))  # type: ignore[arg-type]  # a table of fields
     assert (found.check, found.severe) == (check, severe)
     assert words in found.text
     assert found.remedy
@@ -90,9 +90,9 @@ def test_each_fault_has_a_finding_and_a_fix(
 
 def test_small_and_large_disks_are_full_at_different_shares() -> None:
     small = Disk(path="/", size=GIB, free=GIB // 30)
-    assert [f.severe for f in checks.findings(replace(WELL, disks=(small,)))] == [False]
+    assert [f.severe for f in checks.findings(replace(HEALTHY, disks=(small,)))] == [False]
     large = Disk(path="/", size=10_000 * GIB, free=20 * GIB)
-    assert checks.findings(replace(WELL, disks=(large,))) == ()
+    assert checks.findings(replace(HEALTHY, disks=(large,))) == ()
 
 
 def test_unresponsive_nameservers_are_detected() -> None:
@@ -112,7 +112,7 @@ def test_unresponsive_nameservers_are_detected() -> None:
 
 
 def test_etcds_state_is_read_from_its_metrics() -> None:
-    told = """# HELP etcd_server_has_leader Whether or not a leader exists.
+    metrics = """# HELP etcd_server_has_leader Whether or not a leader exists.
 etcd_server_has_leader 1
 etcd_server_quota_backend_bytes 8.589934592e+09
 etcd_mvcc_db_total_size_in_bytes 20480
@@ -121,7 +121,7 @@ etcd_disk_wal_fsync_duration_seconds_bucket{le="0.128"} 75
 etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 100
 etcd_disk_wal_fsync_duration_seconds_count 100
 """
-    assert read(told) == Store(leads=True, size=20480, quota=8 * GIB, slow=0.25)
+    assert read(metrics) == Store(leads=True, size=20480, quota=8 * GIB, slow=0.25)
 
 
 def test_facts_are_gathered_from_this_machine() -> None:

@@ -10,8 +10,8 @@ from pyswarm.host.nodeconfig import NodeConfig
 
 
 async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
-    well = facts.MachineState(now=0.0, nameservers=("192.0.2.1",))
-    machine, now = replace(well, silent_nameservers=("192.0.2.1",)), 0.0
+    healthy = facts.MachineState(now=0.0, nameservers=("192.0.2.1",))
+    machine, now = replace(healthy, silent_nameservers=("192.0.2.1",)), 0.0
 
     def gather(*_, resolving):
         return machine if resolving else replace(machine, silent_nameservers=())
@@ -23,7 +23,7 @@ async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
         return [(each.check, each.severe) for each in standing.findings()]
 
     monkeypatch.setattr(facts, "gather", gather)
-    monkeypatch.setattr(facts, "gather_cheap", lambda *_: well)
+    monkeypatch.setattr(facts, "gather_cheap", lambda *_: healthy)
     standing = HealthMonitor(
         lambda: NodeConfig(node_id="n", cluster_id="c"),
         SimpleNamespace(now=lambda: now, monotonic=lambda: now),
@@ -31,8 +31,8 @@ async def test_findings_are_reported_until_their_problem_is_fixed(monkeypatch):
     assert await after(HEALTHY_PERIOD) == []
     assert [each["check"] for each in standing.examine(Examine(now=now))] == ["dns"]
     assert await after(UNHEALTHY_PERIOD) == await after(UNHEALTHY_PERIOD) == [("dns", False)]
-    machine = well
+    machine = healthy
     assert await after(UNHEALTHY_PERIOD) == []
-    machine = replace(well, programs={"runc": ""})
+    machine = replace(healthy, programs={"runc": ""})
     assert await after(UNHEALTHY_PERIOD, offset=-100.0) == [("clock", False)]
     assert await after(HEALTHY_PERIOD) == [("packages", False)]

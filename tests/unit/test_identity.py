@@ -259,7 +259,7 @@ class Registered:
     """A fake agent session. The managers know only what the node reported when it last registered."""
 
     config: NodeConfig
-    said: NodeDescription | None = None
+    reported: NodeDescription | None = None
     again: asyncio.Event = field(default_factory=asyncio.Event)
 
     def reconnect(self) -> None:
@@ -330,13 +330,13 @@ async def test_etcd_is_restarted_to_trust_the_same_roots_as_its_node(
     """This also holds if the node's roots changed while its manager was starting. etcd is not restarted needlessly."""
     monkeypatch.setattr(manager_identity, "CERTIFICATE_CHECK", 0.02)
     config = ca.config(ca.pair("manager"), role="manager")
-    former = node_tls(config)
+    previous = node_tls(config)
     write_private(
         config.certs / "ca.pem",
         trust_of(ca.authority.begin_rotation(ca.cluster, RotateCARequest()).root_ca).encode(),
     )
     now = node_tls(config)
-    etcd = Etcd(former, former.ca if begun == "before" else now.ca)
+    etcd = Etcd(previous, previous.ca if begun == "before" else now.ca)
     work = asyncio.ensure_future(follow_certificate(config, etcd, etcd.take, etcd.restart))
     async with asyncio.timeout(5):
         await (etcd.started if starts else etcd.taken).wait()

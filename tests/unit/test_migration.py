@@ -73,7 +73,7 @@ def without_tasks(docker: Inventory, name: str) -> Inventory:
     )
 
 
-def way_back(stack: Stack, name: str) -> Any:
+def service_spec_in(stack: Stack, name: str) -> Any:
     return next(each.spec for each in stack.services if each.name == name)
 
 
@@ -101,7 +101,9 @@ def test_the_generated_file_deploys_what_swarm_runs(docker: Inventory) -> None:
 def test_a_port_that_swarm_chose_is_kept_in_both_directions(docker: Inventory) -> None:
     stack = planned(docker, "shop")
     assert {each.published_port for each in deployed(stack)["api"].endpoint.ports} == {8081, 30000}
-    assert {each["PublishedPort"] for each in way_back(stack, "shop_api")["EndpointSpec"]["Ports"]} == {
+    assert {
+        each["PublishedPort"] for each in service_spec_in(stack, "shop_api")["EndpointSpec"]["Ports"]
+    } == {
         8081,
         30000,
     }
@@ -155,7 +157,7 @@ def test_a_volume_is_taken_from_the_node_whose_task_uses_it(docker: Inventory) -
     stack = planned(docker, "shop")
     assert [each.node for each in stack.volumes if each.name == "shop_data"] == ["w1"]
     assert "the unused data of volume shop_data on w2 stays in Docker" in stack.notes
-    constraints = way_back(stack, "shop_db")["TaskTemplate"]["Placement"]["Constraints"]
+    constraints = service_spec_in(stack, "shop_db")["TaskTemplate"]["Placement"]["Constraints"]
     assert f"node.id=={machine(docker, 'w1').engine.swarm_id}" in constraints
     assert "it is in use on w1" in planned(docker, "shop", shop_data="w2").blockers[0]
 
@@ -170,7 +172,7 @@ def test_a_swarm_of_one_node_gets_no_constraints(docker: Inventory) -> None:
     )
     stack = planned(alone, "shop")
     assert (stack.blockers, [each.name for each in stack.volumes]) == ((), ["shop_data"])
-    assert way_back(stack, "shop_db") == service(docker, "shop_db")["Spec"]
+    assert service_spec_in(stack, "shop_db") == service(docker, "shop_db")["Spec"]
 
 
 def test_the_user_chooses_between_unused_volumes_of_one_name(docker: Inventory) -> None:
@@ -212,7 +214,7 @@ def test_every_anonymous_volume_is_held_and_a_single_replica_keeps_its_own(docke
     assert ("shop_web-cache", "/cache") in {
         (m.source, m.target) for m in deployed(stack)["web"].task.container.mounts
     }
-    mounts = way_back(stack, "shop_web")["TaskTemplate"]["ContainerSpec"]["Mounts"]
+    mounts = service_spec_in(stack, "shop_web")["TaskTemplate"]["ContainerSpec"]["Mounts"]
     assert {"Type": "volume", "Source": own.docker_name, "Target": "/cache"} in mounts
 
 

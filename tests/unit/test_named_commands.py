@@ -52,7 +52,7 @@ def wrong(words: list[str]) -> str:
         if found is None:
             return (
                 ""
-                if words[position - 1] in _valued(command)
+                if words[position - 1] in _options_with_values(command)
                 else f"{' '.join(words[: position + 1])}: no such command"
             )
         command = found
@@ -67,7 +67,7 @@ def _flags(command: click.Command) -> set[str]:
     return {name for o in options for name in (*o.opts, *o.secondary_opts)} | {"--help", "-h"}
 
 
-def _valued(command: click.Command) -> set[str]:
+def _options_with_values(command: click.Command) -> set[str]:
     return {n for p in command.params if isinstance(p, click.Option) and not p.is_flag for n in p.opts}
 
 
@@ -86,8 +86,10 @@ def _words(text: str) -> list[str]:
 
 @pytest.mark.parametrize("source", SOURCES, ids=lambda p: p.relative_to(ROOT).as_posix())
 def test_commands_in_messages_exist(source: Path) -> None:
-    speaks = BEGINNING.search(source.read_text())
-    named = {each for text in texts(source) for each in QUOTED.findall(text)} if speaks else set[str]()
+    names_a_command = BEGINNING.search(source.read_text())
+    named = (
+        {each for text in texts(source) for each in QUOTED.findall(text)} if names_a_command else set[str]()
+    )
     problems = [problem for each in sorted(named) if (problem := wrong(_words(each)))]
     assert problems == []
 

@@ -284,7 +284,7 @@ PLANS = {key: overlay.plan_network(value, NODE) for key, value in TABLES.items()
 }
 
 
-def way_out(made: Task) -> list[tuple[str, tuple[str, ...]]]:
+def gateways_of(made: Task) -> list[tuple[str, tuple[str, ...]]]:
     return [(i.name, i.gateways) for i in interfaces.plan_task(made, TABLES, PLANS).interfaces]
 
 
@@ -309,20 +309,20 @@ def test_default_route(specs: tuple[NetworkAttachmentSpec, ...], expected: str) 
         attachment("b", "10.0.2.9/24"),
         specs=specs,
     )
-    routes = dict(way_out(made))
+    routes = dict(gateways_of(made))
     position = {"a": "eth2", "b": "eth3"}[expected]
     assert {name for name, gateways in routes.items() if gateways} == {position}
 
 
 def test_link_local_addresses_are_added_to_the_tasks_address() -> None:
-    wish = NetworkAttachmentSpec(target="a", link_local=("169.254.7.7", "fe80::7"))
-    made = interfaces.plan_task(task(attachment("a", "10.0.1.9/24"), specs=(wish,)), TABLES, PLANS)
+    requested = NetworkAttachmentSpec(target="a", link_local=("169.254.7.7", "fe80::7"))
+    made = interfaces.plan_task(task(attachment("a", "10.0.1.9/24"), specs=(requested,)), TABLES, PLANS)
     assert made.interfaces[0].addresses == ("10.0.1.9/24", "169.254.7.7/16"), "the network has no IPv6"
 
 
 def test_the_ingress_network_is_the_default_route_if_no_other_network_is() -> None:
     made = task(attachment("hidden", "10.0.3.9/24"), attachment("ingress", "10.0.0.9/24"))
-    assert way_out(made) == [("eth0", ()), ("eth1", ("10.0.0.1",))]
+    assert gateways_of(made) == [("eth0", ()), ("eth1", ("10.0.0.1",))]
     assert interfaces.plan_task(made, TABLES, PLANS).interfaces[1].source_gateways == (
         ("10.0.0.9", "10.0.0.1"),
     )

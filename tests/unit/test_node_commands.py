@@ -109,7 +109,7 @@ def test_commands_survive_encoding_and_decoding(
 def test_each_command_has_exactly_one_handler() -> None:
     nothing: Any = None
     config: Any = SimpleNamespace(state=Path())
-    rooms = (
+    handlers = (
         ImageCommands(nothing, Path(), list, nothing, Path),
         SandboxedBuilds(config, *[nothing] * 5),
         VolumeCommands(nothing, nothing, nothing),
@@ -119,7 +119,9 @@ def test_each_command_has_exactly_one_handler() -> None:
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),
     )
-    assert sorted(each.verb for room in rooms for each in room.handlers()) == [each.verb for each in REQUESTS]
+    assert sorted(each.verb for room in handlers for each in room.handlers()) == [
+        each.verb for each in REQUESTS
+    ]
 
 
 @pytest.mark.parametrize("verb", RELEASED)

@@ -80,14 +80,14 @@ def change(cluster: tuple[State, Planner], obj: Object) -> tuple[int, int]:
         lines += event == "line"
         return count
 
-    former = sys.gettrace()
+    previous = sys.gettrace()
     sys.settrace(count)
     try:
         transaction.put(obj)
         planner.note(transaction.changes)
         planner.sweep(2000.0)
     finally:
-        sys.settrace(former)
+        sys.settrace(previous)
     written = len(state.staged())
     state.settle([], 3)
     return lines, written

@@ -28,7 +28,7 @@ PASSWORD = "correct horse battery"
 
 
 @pytest.fixture(autouse=True)
-def cheap(monkeypatch):
+def cheap_hashing(monkeypatch):
     monkeypatch.setattr(passwords, "COST", 2)
 
 
@@ -66,7 +66,7 @@ async def page(directory):
                 yield ask
 
 
-async def enter(ask, name, password=PASSWORD):
+async def sign_in(ask, name, password=PASSWORD):
     return await ask("POST", "/api/session", {"name": name, "password": password})
 
 
@@ -74,8 +74,8 @@ async def test_users_sign_in_and_their_roles_are_enforced(tmp_path):
     async with page(tmp_path) as ask:
         assert (await ask("GET", "/api/session"))[0] == 401, "a guest"
         assert (await ask("GET", "/api/session", session="x" * 43))[0] == 401
-        assert (await enter(ask, "eve", "guess"))[0] == 403
-        sessions = {name: (await enter(ask, name))[1] for name in ("eve", "ann", "boss")}
+        assert (await sign_in(ask, "eve", "guess"))[0] == 403
+        sessions = {name: (await sign_in(ask, name))[1] for name in ("eve", "ann", "boss")}
         status, found = await ask("GET", "/api/session", session=sessions["ann"])
         assert (status, found["person"]) == (200, {"name": "ann", "role": "operator", "stacks": ["shop"]})
 
@@ -108,7 +108,7 @@ async def seen(socket):
 
 async def test_the_state_stream_follows_each_users_current_permissions(tmp_path):
     async with page(tmp_path) as ask:
-        eve, ann, boss = [(await enter(ask, name))[1] for name in ("eve", "ann", "boss")]
+        eve, ann, boss = [(await sign_in(ask, name))[1] for name in ("eve", "ann", "boss")]
         async with ask.state(eve) as hers, ask.state(ann) as anns, ask.state(boss) as other:
             assert await seen(hers) == await seen(other) == {"blog_web", "shop_web"}
             assert await seen(anns) == {"shop_web"}
@@ -118,8 +118,8 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
             await ask.client.update(await ask.client.get(Service, "blog_web"), spec, resolve_image="never")
             for socket in (hers, anns):
                 async with asyncio.timeout(10):
-                    told = [message.data async for message in socket]
-                assert "blog_web" not in str(told) and "changed" in str(told[-1]), told
+                    messages = [message.data async for message in socket]
+                assert "blog_web" not in str(messages) and "changed" in str(messages[-1]), messages
             assert await seen(other) == {"blog_web"}
         async with ask.state(eve) as again:
             assert await seen(again) == {"shop_web"}
@@ -127,7 +127,7 @@ async def test_the_state_stream_follows_each_users_current_permissions(tmp_path)
 
 async def test_administrators_manage_users_and_each_user_can_change_their_own_password(tmp_path):
     async with page(tmp_path) as ask:
-        boss, ann = [(await enter(ask, name))[1] for name in ("boss", "ann")]
+        boss, ann = [(await sign_in(ask, name))[1] for name in ("boss", "ann")]
         assert (await ask("GET", "/api/people", session=ann))[0] == 403
         new = {"name": "tom", "roles": "viewer operator=blog", "password": PASSWORD, "create": True}
         assert (await ask("POST", "/api/people", new, ann))[0] == 403
@@ -136,13 +136,13 @@ async def test_administrators_manage_users_and_each_user_can_change_their_own_pa
         _, found = await ask("GET", "/api/people", session=boss)
         assert [each["roles"] for each in found if each["name"] == "tom"] == ["operator=blog viewer"]
         assert (await ask("DELETE", "/api/people/tom", session=boss))[0] == 200
-        assert (await enter(ask, "tom"))[0] == 403
+        assert (await sign_in(ask, "tom"))[0] == 403
         other = "battery staple horse"
         assert (await ask("POST", "/api/password", {"name": "boss", "password": other}, ann))[0] == 403
         assert (await ask("POST", "/api/password", {"password": other}, ann))[0] == 403
         assert (await ask("POST", "/api/password", {"password": other, "current": PASSWORD}, ann))[0] == 200
         assert (await ask("GET", "/api/session", session=ann))[0] == 401
-        assert (await enter(ask, "ann", other))[0] == 200
+        assert (await sign_in(ask, "ann", other))[0] == 200
 
 
 def test_the_web_ui_shows_a_users_highest_role():

@@ -134,9 +134,9 @@ def test_a_joining_manager_is_matched_to_its_member() -> None:
 @pytest.mark.parametrize("learner", [True, False])
 def test_a_manager_that_has_lost_its_data_gets_a_new_member(learner: bool) -> None:
     nodes = [manager("a"), manager("b"), manager("c")]
-    former = member("b", learner=learner, reachable=False)
-    members = [member("a"), former, member("c")]
-    assert next_step(nodes, members, [joiner("b")]) == Remove(former, "its manager has lost its data")
+    previous = member("b", learner=learner, reachable=False)
+    members = [member("a"), previous, member("c")]
+    assert next_step(nodes, members, [joiner("b")]) == Remove(previous, "its manager has lost its data")
     assert next_step(nodes, [member("a"), member("c")], [joiner("b")]) == Add(joiner("b"))
 
 

@@ -74,7 +74,7 @@ ROOT = Peer("admin", by="root")
 
 
 @pytest.fixture(autouse=True)
-def cheap(monkeypatch):
+def cheap_hashing(monkeypatch):
     """Make password hashing cheap; it normally takes a quarter of a second."""
     monkeypatch.setattr(passwords, "COST", 2)
 
@@ -96,7 +96,7 @@ class Cluster:
     leader: Leader
     api: Guard
 
-    async def person(self, name, *grants, password="") -> Peer:
+    async def user(self, name, *grants, password="") -> Peer:
         request = SaveUserRequest(name=name, grants=grants, password=password, create=True)
         return Peer("user", (await self.api.save_user(request, ROOT)).id, "c1")
 
@@ -127,7 +127,7 @@ async def cluster(*objects):
 SHOP = Grant(role="operator", stack="shop")
 
 
-async def asked(api, method, peer):
+async def try_call(api, method, peer):
     """One call with an empty request; returns its error."""
     request = wire.from_bytes(method.request, b"")
     call = getattr(api, snake(method.name))
@@ -175,9 +175,9 @@ def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
 async def test_each_role_calls_what_the_table_allows_and_nothing_else():
     async with cluster() as c:
         for role in RANK:
-            peer = await c.person(f"one-{role}", Grant(role=role))
+            peer = await c.user(f"one-{role}", Grant(role=role))
             for method in CONTROL:
-                error = await asked(c.api, method, peer)
+                error = await try_call(c.api, method, peer)
                 refused = isinstance(
                     error, PermissionDenied
                 ) and f"may not call the API method {method.name}:" in str(error)
@@ -188,12 +188,12 @@ async def test_an_unknown_user_can_call_nothing():
     async with cluster() as c:
         for stranger in (Peer("user", "nobody", "c1"), Peer("user", session="replayed"), Peer("user")):
             for method in CONTROL:
-                assert isinstance(await asked(c.api, method, stranger), PermissionDenied), method.name
+                assert isinstance(await try_call(c.api, method, stranger), PermissionDenied), method.name
 
 
 async def test_an_operator_of_a_stack_has_access_only_to_that_stack():
     async with cluster(node("n1")) as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         theirs = await c.create(ROOT, service=service("blog"))
         secret = await c.create(ROOT, secret=of("blog", "key", SecretSpec, data=b"x"))
         await c.deploy(ann, "shop", service(), networks=(of("shop", "default", NetworkSpec),))
@@ -234,7 +234,7 @@ async def test_an_operator_of_a_stack_has_access_only_to_that_stack():
 
 async def test_an_object_that_an_administrator_shares_can_be_used():
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         labels = {"pyswarm.lent-to": "blog, shop"}
         await c.create(ROOT, network=NetworkSpec(name="front", labels=labels))
         await c.create(ROOT, network=NetworkSpec(name="back"))
@@ -252,7 +252,7 @@ async def test_an_object_that_an_administrator_shares_can_be_used():
         await c.create(ann, service=service(name="db", mounts=(Mount(source="shop_data", target="/m"),)))
 
 
-POWER = {
+PRIVILEGES = {
     "bind": {"mounts": (Mount(type="bind", source="/", target="/host"),)},
     "device": {
         "mounts": (
@@ -276,14 +276,14 @@ POWER = {
 }
 
 
-@pytest.mark.parametrize("name", POWER)
+@pytest.mark.parametrize("name", PRIVILEGES)
 async def test_privileged_settings_need_an_administrator(name):
     async with cluster() as c:
-        for peer in (await c.person("ann", SHOP), await c.person("bob", Grant(role="operator"))):
+        for peer in (await c.user("ann", SHOP), await c.user("bob", Grant(role="operator"))):
             with pytest.raises(PermissionDenied, match="needs more access to its node"):
-                await c.create(peer, service=service(**POWER[name]))
-        boss = await c.person("boss", Grant(role="admin"))
-        assert (await c.create(boss, service=service(**POWER[name]))).spec.name == "shop_web"
+                await c.create(peer, service=service(**PRIVILEGES[name]))
+        boss = await c.user("boss", Grant(role="admin"))
+        assert (await c.create(boss, service=service(**PRIVILEGES[name]))).spec.name == "shop_web"
 
 
 @pytest.mark.parametrize("port", [22, 2377, 4789, 8443, 7777])
@@ -292,7 +292,7 @@ async def test_an_operator_cannot_publish_the_nodes_own_ports(port):
     async with cluster(manager) as c:
         page = replace((await c.api.info(Empty(), ROOT)).cluster.spec, ui_addr="0.0.0.0:8443")
         await c.api.update(UpdateRequest(kind="cluster", id="c1", spec=SpecBox(cluster=page)), ROOT)
-        bob = await c.person("bob", Grant(role="operator"))
+        bob = await c.user("bob", Grant(role="operator"))
 
         def published(number):
             ports = (PortConfig(target_port=80, published_port=number),)
@@ -325,7 +325,7 @@ def test_every_container_field_is_either_harmless_or_checked():
 )
 async def test_an_operators_volume_cannot_mount_the_nodes_files(options, power):
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         volume = of("shop", "data", VolumeSpec, driver=Driver(name="local", options=options))
         if power:
             with pytest.raises(PermissionDenied):
@@ -341,7 +341,7 @@ async def test_only_an_administrator_can_set_a_backups_destination_and_secret():
         await c.deploy(peer, "shop", service(), volumes=(volume,), secrets=(key,))
 
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         with pytest.raises(PermissionDenied, match="backup"):
             await deploy(ann)
         await deploy(ROOT)
@@ -355,17 +355,17 @@ async def test_only_an_administrator_can_set_a_backups_destination_and_secret():
 
 async def test_a_volume_hook_cannot_be_used_to_enter_a_privileged_container():
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
-        mighty = service(privileged=True, mounts=(Mount(source="shop_data", target="/data"),))
-        await c.deploy(ROOT, "shop", mighty, volumes=(of("shop", "data", VolumeSpec),))
+        ann = await c.user("ann", SHOP)
+        privileged = service(privileged=True, mounts=(Mount(source="shop_data", target="/data"),))
+        await c.deploy(ROOT, "shop", privileged, volumes=(of("shop", "data", VolumeSpec),))
         hooked = of("shop", "data", VolumeSpec, copies=2, before=("sync",))
         with pytest.raises(PermissionDenied, match=r"volume shop_data .*before"):
-            await c.deploy(ann, "shop", mighty, volumes=(hooked,))
+            await c.deploy(ann, "shop", privileged, volumes=(hooked,))
 
 
 async def test_only_an_administrator_can_create_lan_networks():
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         lan = Driver(name="macvlan", options={"parent": "eth0"})
         pool = IpamPool(subnet="192.168.7.0/24")
         await c.create(ann, network=of("shop", "front", NetworkSpec))
@@ -376,7 +376,7 @@ async def test_only_an_administrator_can_create_lan_networks():
 async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
     agent = {"mounts": (Mount(type="bind", source="/var/run/docker.sock", target="/d"),)}
     async with cluster(node("n1")) as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         made = await c.create(ROOT, service=service(**agent))
         made = await c.update(ann, made, replace(made.spec, mode=ServiceMode(replicas=2)))
         made = await c.update(ann, made, force=True)
@@ -399,7 +399,7 @@ async def test_an_operator_can_scale_a_privileged_service_but_not_change_it():
 
 async def test_a_viewer_of_a_stack_sees_nothing_of_others():
     async with cluster(node("n1")) as c:
-        eve = await c.person("eve", Grant(stack="shop"))
+        eve = await c.user("eve", Grant(stack="shop"))
         for stack in ("shop", "blog"):
             made = await c.create(ROOT, service=service(stack))
             await c.create(ROOT, config=of(stack, "c", ConfigSpec, data=b"text"))
@@ -413,13 +413,13 @@ async def test_a_viewer_of_a_stack_sees_nothing_of_others():
         assert (await c.api.stats(StatsRequest(tasks=("t-blog",)), eve)).stats == ()
         with pytest.raises(NotFound):
             await anext(c.api.logs(LogsRequest(tasks=("t-blog",)), eve))
-        told = []
+        received = []
         async with aclosing(c.api.events(EventsRequest(snapshot=True), eve)) as events:
             async for event in events:
                 if event.action == "synced":
                     break
-                told.append(event.name)
-        assert not [name for name in told if "blog" in name] and "shop_web" in told
+                received.append(event.name)
+        assert not [name for name in received if "blog" in name] and "shop_web" in received
         with pytest.raises(PermissionDenied):
             await c.api.remove(RemoveRequest(kind="service", ref="shop_web"), eve)
 
@@ -427,7 +427,7 @@ async def test_a_viewer_of_a_stack_sees_nothing_of_others():
 async def test_users_see_only_their_own_volumes_on_a_node():
     """This applies to every listing: `docker volume ls` and `docker system df` query a node directly."""
     async with cluster(node("n1")) as c:
-        eve, all_of_it = await c.person("eve", Grant(stack="shop")), Access(name="bob", grants=(Grant(),))
+        eve, all_of_it = await c.user("eve", Grant(stack="shop")), Access(name="bob", grants=(Grant(),))
         for stack in ("shop", "blog"):
             made = await c.create(ROOT, service=service(stack))
             await c.create(ROOT, volume=of(stack, "data", VolumeSpec))
@@ -438,7 +438,7 @@ async def test_users_see_only_their_own_volumes_on_a_node():
         rows.append({"Name": "c3", "Tasks": []})
         reply = NodeReply(kind="result", text=json.dumps(rows))
 
-        async def told(access):
+        async def received(access):
             command = NodeCommand(verb="volume.ls")
             await c.leader.controller.read(
                 lambda view: command_permissions.judge(access(view), view, command)
@@ -448,13 +448,13 @@ async def test_users_see_only_their_own_volumes_on_a_node():
             )
             return [row["Name"] for row in json.loads(found.text)]
 
-        assert await told(lambda view: access_of(view, eve, 0)) == ["shop_data", "a1"]
-        assert await told(lambda view: all_of_it) == [row["Name"] for row in rows]
+        assert await received(lambda view: access_of(view, eve, 0)) == ["shop_data", "a1"]
+        assert await received(lambda view: all_of_it) == [row["Name"] for row in rows]
 
 
 async def test_changed_permissions_apply_immediately_and_close_streams():
     async with cluster() as c:
-        ann = await c.person("ann", SHOP)
+        ann = await c.user("ann", SHOP)
         async with aclosing(c.api.events(EventsRequest(snapshot=True), ann)) as events:
             await anext(events)
             await c.api.save_user(SaveUserRequest(name="ann", grants=(Grant(stack="blog"),)), ROOT)
@@ -468,9 +468,9 @@ async def test_changed_permissions_apply_immediately_and_close_streams():
         await c.api.save_user(SaveUserRequest(name="ann", renew=True), ROOT)
         with pytest.raises(PermissionDenied, match="contexts were revoked"):
             await c.api.info(Empty(), ann)
-        bob = await c.person("bob", SHOP)
+        bob = await c.user("bob", SHOP)
         await c.api.remove_user(RemoveUserRequest(name="bob"), ROOT)
-        again = await c.person("bob", SHOP)
+        again = await c.user("bob", SHOP)
         with pytest.raises(PermissionDenied):
             await c.api.info(Empty(), bob)
         assert (await c.api.info(Empty(), again)).user.name == "bob"
@@ -481,7 +481,7 @@ async def test_events_name_the_user():
         async with aclosing(c.api.events(EventsRequest(), ROOT)) as events:
             coming = asyncio.ensure_future(anext(events))
             await asyncio.sleep(0.05)
-            ann = await c.person("ann", SHOP, password="correct horse battery")
+            ann = await c.user("ann", SHOP, password="correct horse battery")
             first = await coming
             assert (first.kind, first.action, first.name, first.by) == ("user", "create", "ann", "root")
             await c.sign_in("ann", "correct horse battery")
@@ -493,7 +493,7 @@ async def test_events_name_the_user():
 
 async def test_a_context_is_issued_for_the_requesting_user():
     async with cluster() as c:
-        ann, boss = await c.person("ann", SHOP), await c.person("boss", Grant(role="admin"))
+        ann, boss = await c.user("ann", SHOP), await c.user("boss", Grant(role="admin"))
 
         async def issued(peer, user=""):
             request = IssueClientRequest(name="laptop", csr="CSR", user=user)
@@ -515,7 +515,7 @@ async def test_a_context_is_issued_for_the_requesting_user():
 
 async def test_a_password_change_ends_sessions_permanently():
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse battery")
+        await c.user("ann", SHOP, password="correct horse battery")
         sessions = [
             Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
         ]
@@ -541,7 +541,7 @@ async def test_a_password_change_ends_sessions_permanently():
 
 async def test_secret_data_is_shown_to_no_user():
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse battery")
+        await c.user("ann", SHOP, password="correct horse battery")
         await c.create(ROOT, secret=SecretSpec(name="key", data=b"content"))
         for answer in (
             await c.api.users(Empty(), ROOT),
@@ -557,7 +557,7 @@ async def test_password_guessing_is_rate_limited(monkeypatch):
         users.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
     )
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse battery")
+        await c.user("ann", SHOP, password="correct horse battery")
         for name in ("ann", "nobody", "ann", "ann", "ann", "ann"):
             with pytest.raises(PermissionDenied, match=users.WRONG):
                 await c.sign_in(name, "guess")
@@ -621,7 +621,7 @@ def test_guessing_one_account_from_many_addresses_waits_long():
 )
 async def test_bad_users_change_nothing(request_, error):
     async with cluster() as c:
-        await c.person("ann", SHOP)
+        await c.user("ann", SHOP)
         before = await c.api.users(Empty(), ROOT)
         with pytest.raises(error):
             await c.api.save_user(request_, ROOT)
@@ -632,7 +632,7 @@ async def test_a_session_ends_when_idle_and_at_its_limit(monkeypatch):
     now = [SystemClock().now()]
     monkeypatch.setattr(SystemClock, "now", lambda self: now[0])
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse battery")
+        await c.user("ann", SHOP, password="correct horse battery")
         idle, active = [
             Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
         ]

@@ -29,7 +29,7 @@ from tests.unit.test_rbac import ROOT, SHOP, cluster, of, service
 async def shop():
     """A cluster, and a user who operates one stack and can view all stacks."""
     async with cluster(node("n1")) as c:
-        yield c, await c.person("ann", SHOP, Grant(role="viewer"))
+        yield c, await c.user("ann", SHOP, Grant(role="viewer"))
 
 
 def labelled(spec, key, value):

@@ -213,14 +213,14 @@ def test_a_crash_loop_counts_from_its_first_failure() -> None:
 def test_metrics_report_the_reason_code() -> None:
     stage, _ = played("create web image=a memory=100", "create db image=a")
     view = stage.view
-    figures = Scrape(
+    usage = Scrape(
         info=InfoResponse(),
         nodes=list(view.nodes()),
         services=list(view.services()),
         tasks=list(view.tasks()),
         now=stage.now,
     )
-    lines = exposition(figures).decode().splitlines()
+    lines = exposition(usage).decode().splitlines()
     assert 'pyswarm_service_unhealthy{reason="no_suitable_node",service_name="web"} 1.0' in lines
     assert 'pyswarm_service_unhealthy{reason="",service_name="db"} 0.0' in lines
 

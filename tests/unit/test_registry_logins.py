@@ -65,9 +65,9 @@ class Host(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def served(**says: Any) -> Generator[type[Host]]:
+def served(**attributes: Any) -> Generator[type[Host]]:
     """Start a server, which can be reached at its `address`."""
-    kind = type("Handler", (Host,), {**says, "secrets": []})
+    kind = type("Handler", (Host,), {**attributes, "secrets": []})
     server = ThreadingHTTPServer(("127.0.0.1", 0), kind)
     thread = threading.Thread(target=server.serve_forever, args=(0.01,))
     thread.start()

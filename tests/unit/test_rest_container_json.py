@@ -148,12 +148,12 @@ def test_a_container_that_will_be_restarted_is_shown_as_restarting() -> None:
 
 def test_a_standalone_container_is_listed_once_however_often_it_was_started() -> None:
     service = Service(id="s1", spec=ServiceSpec(name="web", standalone="keep", task=TASK.spec))
-    former = replace(_ended(1), id="a" * 25, meta=Meta(created_at=NOW - 900))
-    assert [(each.id, each.name, each.running) for each in containers([service], [former, TASK])] == [
+    previous = replace(_ended(1), id="a" * 25, meta=Meta(created_at=NOW - 900))
+    assert [(each.id, each.name, each.running) for each in containers([service], [previous, TASK])] == [
         ("s1", "web", True)
     ]
     usual = replace(service, spec=replace(service.spec, standalone=""))
-    assert [each.id for each in containers([usual], [former, TASK])] == [TASK.id, former.id]
+    assert [each.id for each in containers([usual], [previous, TASK])] == [TASK.id, previous.id]
 
 
 def test_inspect_merges_the_request_over_the_images_config() -> None:
@@ -349,8 +349,8 @@ def test_inspect_returns_the_requested_settings() -> None:
         "Ulimits": [{"Name": "nofile", "Hard": 2048, "Soft": 1024}],
     }
     spec = _spec(**asked)
-    told = host_config.host_config(spec.task, spec.endpoint.ports, "")
-    assert {name: told[name] for name in asked} == asked
+    rendered = host_config.host_config(spec.task, spec.endpoint.ports, "")
+    assert {name: rendered[name] for name in asked} == asked
 
 
 def test_a_container_that_an_earlier_release_runs_is_reached_through_its_task() -> None:

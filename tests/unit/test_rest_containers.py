@@ -18,7 +18,7 @@ from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.transport.rpc import Peer
-from tests.unit.cli_manager import PlayedControl
+from tests.unit.cli_manager import ScriptedControl
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
 
@@ -204,12 +204,12 @@ async def test_a_container_shows_its_image_with_the_requested_digest(tmp_path: P
 async def test_an_attached_client_keeps_receiving_output_after_a_leader_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def cut(self: PlayedControl, messages: Any, peer: Any) -> AsyncIterator[ExecOutputMessage]:
+    async def cut(self: ScriptedControl, messages: Any, peer: Any) -> AsyncIterator[ExecOutputMessage]:
         await anext(messages)
         yield ExecOutputMessage(kind="stdout", data=b"one\ntw")
         raise Unavailable("this manager does not lead any more")
 
-    monkeypatch.setattr(PlayedControl, "exec", cut)
+    monkeypatch.setattr(ScriptedControl, "exec", cut)
     async with rest_over(tmp_path, *world(0.0)) as rest, asyncio.timeout(60):
         task = (await rest("GET", "/containers/json"))[0]
         rest.manager.played.logs = [
@@ -217,8 +217,8 @@ async def test_an_attached_client_keeps_receiving_output_after_a_leader_change(
             for number, data in enumerate((b"one\n", b"two\n", b"three\n"), 1)
         ]
         async with rest.http.post(f"/containers/{task['Id']}/attach?stream=1&stdout=1") as response:
-            heard = await response.read()
-    assert heard == framed("stdout", b"one\ntw") + framed("stdout", b"o\n") + framed("stdout", b"three\n")
+            received = await response.read()
+    assert received == framed("stdout", b"one\ntw") + framed("stdout", b"o\n") + framed("stdout", b"three\n")
 
 
 async def test_a_paginated_container_list_equals_the_whole_list(

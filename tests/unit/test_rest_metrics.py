@@ -48,7 +48,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
         failed_probes=2,
     )
     gone = ContainerStats(task_id="gone", memory=1)
-    figures = Scrape(
+    usage = Scrape(
         info=InfoResponse(node_id=NODE1, is_leader=True),
         nodes=[each for each in objects if isinstance(each, Node)],
         services=[each for each in objects if isinstance(each, Service)],
@@ -56,7 +56,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
         stats=[use, gone],
         secrets=3,
     )
-    found = samples(exposition(figures).decode())
+    found = samples(exposition(usage).decode())
     assert value(found, "swarm_manager_leader") == 1
     assert value(found, "swarm_manager_nodes", state="ready") == 1
     assert value(found, "swarm_manager_nodes", state="disconnected") == 0
@@ -79,7 +79,7 @@ def test_metrics_cover_the_cluster_its_services_and_containers() -> None:
     assert value(found, "container_network_receive_bytes_total", id="/") == 7
     assert value(found, "container_start_time_seconds", id=container) == tasks[0].status.started_at
     assert value(found, "container_spec_cpu_shares", id=container) == 1024
-    name = next(each.description.hostname for each in figures.nodes if each.id == NODE1)
+    name = next(each.description.hostname for each in usage.nodes if each.id == NODE1)
     assert value(found, "node_meta", node_id=NODE1, node_name=name) == 1
     assert value(found, "machine_cpu_cores", node_id=NODE1) > 0
     assert value(found, "engine_daemon_health_checks_total") == 5

@@ -18,9 +18,9 @@ from tests.unit.rest_client import Rest, rest_over
 
 RUNNING = "01" + "t" * 23
 """A container of the service `web`."""
-ELSEWHERE = ("/session", "/grpc", "/metrics", "/distribution", "/images/{name:.+}/push")
+SKIPPED_ROUTES = ("/session", "/grpc", "/metrics", "/distribution", "/images/{name:.+}/push")
 """Routes that use other protocols or contact a registry."""
-BESIDE: Mapping[str, tuple[str, object]] = {
+VALID_REQUESTS: Mapping[str, tuple[str, object]] = {
     "/containers/{id}/rename": ("name=x", None),
     "/containers/{id}/resize": ("h=1&w=1", None),
     "/exec/{id}/resize": ("h=1&w=1", None),
@@ -69,7 +69,7 @@ C1: dict[str, Any] = {
     "HostConfig": {"NetworkMode": "front", "Binds": ["data:/data"]},
 }
 SERVICE = {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": f"web@sha256:{'a' * 64}"}}}
-AT_ODDS: tuple[tuple[str, str, object, int], ...] = (
+CONFLICTS: tuple[tuple[str, str, object, int], ...] = (
     ("POST", "/containers/create?name=c1", C1, 409),
     ("POST", "/containers/c1/rename?name=c2", None, 409),
     ("POST", "/containers/c1/rename?name=c1", None, 400),
@@ -126,8 +126,8 @@ AT_ODDS: tuple[tuple[str, str, object, int], ...] = (
 
 def _missing() -> Iterator[tuple[str, str, object, int]]:
     for route in ROUTES:
-        if "{" in route.path and not route.path.startswith(ELSEWHERE):
-            query, body = BESIDE.get(route.path, ("", None))
+        if "{" in route.path and not route.path.startswith(SKIPPED_ROUTES):
+            query, body = VALID_REQUESTS.get(route.path, ("", None))
             yield route.method, f"{re.sub('{[^}]*}', 'nope', route.path)}?{query}", body, 404
 
 
@@ -147,7 +147,7 @@ async def test_every_route_refuses_as_docker_does(tmp_path: Path) -> None:
         *(("POST", path, 5, 400) for path in BODIES),
         *(("GET", f"/{noun}?filters={text}", None, 400) for noun in LISTS for text in ("x", '{"x":["y"]}')),
         *(("POST", f"/{noun}/prune?filters=x", None, 400) for noun in PRUNED),
-        *AT_ODDS,
+        *CONFLICTS,
     )
     async with rest_over(tmp_path, *world(0.0), Cluster(id="c" * 25)) as rest:
         found = [await _wrong(rest, *request) for request in _missing()]

@@ -210,8 +210,12 @@ async def test_a_docker_swarm_test_node_can_leave_and_init_again(tmp_path: Path)
         assert "not a swarm manager" in (await rest("GET", "/services", status=503))["message"]
         assert "not part of a swarm" in (await rest("POST", "/swarm/leave?force=1", status=503))["message"]
         rest.manager.played.answers["image.ls"] = []
-        told = (await rest("GET", "/info"))["Swarm"]
-        assert (told["LocalNodeState"], told["NodeID"], told["ControlAvailable"]) == ("inactive", "", False)
+        response = (await rest("GET", "/info"))["Swarm"]
+        assert (response["LocalNodeState"], response["NodeID"], response["ControlAvailable"]) == (
+            "inactive",
+            "",
+            False,
+        )
         asked = {
             "DefaultAddrPool": ["10.77.0.0/16"],
             "SubnetSize": 26,
@@ -229,8 +233,8 @@ async def test_a_docker_swarm_test_node_can_leave_and_init_again(tmp_path: Path)
 async def test_a_login_is_checked_by_its_token(tmp_path: Path) -> None:
     async with rest_over(tmp_path) as rest:
         rest.manager.played.answers["image.login"] = {}
-        told = await rest("POST", "/auth", {"serveraddress": "registry.test", "identitytoken": "kept"})
-        assert rest.manager.played.asked[-1][1]["identity_token"] == told["IdentityToken"] == "kept"
+        response = await rest("POST", "/auth", {"serveraddress": "registry.test", "identitytoken": "kept"})
+        assert rest.manager.played.asked[-1][1]["identity_token"] == response["IdentityToken"] == "kept"
 
 
 @pytest.mark.parametrize(("source", "user"), [("", "second"), ("spec", "second"), ("previous-spec", "first")])
@@ -278,11 +282,11 @@ async def test_the_certificate_issuer_is_reported_as_in_docker(tmp_path: Path) -
     root = pki.create_root(time.time()).cert
     objects = (Cluster(id="c" * 25, root_ca=RootCA(cert=root.decode())), Node(id="n" * 25))
     async with rest_over(tmp_path, *objects) as rest:
-        told = (await rest("GET", "/swarm"))["TLSInfo"]
-        assert told["TrustRoot"] == root.decode()
-        subject = base64.b64decode(told["CertIssuerSubject"])
+        response = (await rest("GET", "/swarm"))["TLSInfo"]
+        assert response["TrustRoot"] == root.decode()
+        subject = base64.b64decode(response["CertIssuerSubject"])
         assert subject == pki.load_certificates(root)[0].subject.public_bytes()
-        assert base64.b64decode(told["CertIssuerPublicKey"])
+        assert base64.b64decode(response["CertIssuerPublicKey"])
 
 
 async def test_task_counts_come_from_the_manager_or_are_computed_for_an_older_one(

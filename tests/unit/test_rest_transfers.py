@@ -7,7 +7,7 @@ from engine_api.routes.registry import PULL, PUSH, Layers
 
 def test_progress_of_a_layer_transfer() -> None:
     layers = Layers(PULL)
-    said = (
+    output = (
         "Getting image source signatures",
         "Copying blob d9b802f8962f [--------------] 0.0b / 150.0MiB",
         "Copying blob d9b802f8962f [===>----------] 37.5MiB / 150.0MiB | 12.0 MiB/s",
@@ -15,15 +15,15 @@ def test_progress_of_a_layer_transfer() -> None:
         "Copying blob d9b802f8962f done",
         "Copying config 406719e2a4 done",
     )
-    told = [line for text in said if (line := layers.line(text)) is not None]
-    assert [(line["id"], line["status"]) for line in told] == [
+    converted = [line for text in output if (line := layers.line(text)) is not None]
+    assert [(line["id"], line["status"]) for line in converted] == [
         ("d9b802f8962f", "Pulling fs layer"),
         ("d9b802f8962f", "Downloading"),
         ("5b30570ed46a", "Already exists"),
         ("d9b802f8962f", "Pull complete"),
     ]
-    assert told[1]["progressDetail"] == {"current": 39321600, "total": 157286400}
-    assert told[1]["progress"] == f"[{'=' * 12}>{' ' * 37}]   39.3MB/157MB"
+    assert converted[1]["progressDetail"] == {"current": 39321600, "total": 157286400}
+    assert converted[1]["progress"] == f"[{'=' * 12}>{' ' * 37}]   39.3MB/157MB"
     assert layers.rest() == []
 
 

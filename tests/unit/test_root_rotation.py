@@ -58,8 +58,8 @@ def new_root(cluster: Cluster) -> str:
 
 def node(id: str, root: str, trust: str = "", state: NodeState = NodeState.READY) -> Node:
     """Return a node whose certificate is signed by `root`."""
-    said = NodeDescription(hostname=id, root_ca=trust or root, certificate_issuer=pki.key_id(root))
-    return Node(id=id, spec=NodeSpec(name=id), description=said, status=NodeStatus(state=state))
+    description = NodeDescription(hostname=id, root_ca=trust or root, certificate_issuer=pki.key_id(root))
+    return Node(id=id, spec=NodeSpec(name=id), description=description, status=NodeStatus(state=state))
 
 
 # --------------------------------------------------------------------------------------------- signing
@@ -181,8 +181,10 @@ def run_rotation(objects: Sequence[Object]) -> list[dict[str, Object]]:
         for id, obj in stored.items():
             if isinstance(obj, Node) and obj.status.state == NodeState.READY:
                 wanted = obj.certificate_wanted or obj.description.certificate_issuer
-                said = replace(obj.description, root_ca=trust_of(cluster.root_ca), certificate_issuer=wanted)
-                stored[id] = replace(obj, description=said)
+                description = replace(
+                    obj.description, root_ca=trust_of(cluster.root_ca), certificate_issuer=wanted
+                )
+                stored[id] = replace(obj, description=description)
     objects[:] = list(stored.values())  # type: ignore[index]
     return plans
 

@@ -147,7 +147,7 @@ def test_an_export_deploys_the_same_stack_without_revealing_its_secret(swarm, pr
     before = specs(swarm)
     assert swarm("stack", "export", "shop").stdout == (project / "compose.yml").read_text()
     out = tmp_path / "out"
-    said = swarm("stack", "export", "-o", str(out), "shop").stderr
+    stderr = swarm("stack", "export", "-o", str(out), "shop").stderr
     files = {str(path.relative_to(out)): path.read_text() for path in out.rglob("*") if path.is_file()}
     names = ["project/.env", "project/compose.yml", "project/conf/site.conf", "project/key.txt", "shared.env"]
     assert sorted(files) == [*names, "variables.sh"]
@@ -156,7 +156,7 @@ def test_an_export_deploys_the_same_stack_without_revealing_its_secret(swarm, pr
         ["sh", "-c", '. ./variables.sh; echo "$PASSED, $FROM_SHELL"'], cwd=out, env={}, capture_output=True
     )
     assert shell.stdout == b"it's PASSED, it's FROM_SHELL\n"
-    assert "pyswarm stack deploy -c project/compose.yml shop" in said
+    assert "pyswarm stack deploy -c project/compose.yml shop" in stderr
     assert "is up to date" in swarm("stack", "deploy", "-c", str(out / "project/compose.yml"), "shop").stdout
     assert specs(swarm) == before and len(history(swarm)) == 1
     assert (
@@ -206,8 +206,8 @@ def test_a_revision_without_files_is_exported_from_its_specs(swarm, project, tmp
     )
     swarm("stack", "deploy", "-d", "shop")
     swarm("service", "update", "-d", "--env-add", "B=2", "shop_web")
-    said = swarm("stack", "export", "-o", str(tmp_path / "out"), "shop").stderr
-    assert [line for line in said.splitlines() if line.startswith("warning")] == [
+    stderr = swarm("stack", "export", "-o", str(tmp_path / "out"), "shop").stderr
+    assert [line for line in stderr.splitlines() if line.startswith("warning")] == [
         "warning: service shop_db: the file lacks task.container.shm_size"
     ]
     plan = swarm("stack", "plan", "-c", str(tmp_path / "out/compose.yml"), "shop").stdout

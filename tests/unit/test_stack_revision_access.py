@@ -60,7 +60,7 @@ async def test_each_role_sees_only_what_it_may(shop):
             word for word in ("shop_web", "from-env", "from-secret", "from-login") if word.encode() in data
         ]
 
-    viewer, operator = await shop.person("vic", Grant(role="viewer")), await shop.person("ann", SHOP)
+    viewer, operator = await shop.user("vic", Grant(role="viewer")), await shop.user("ann", SHOP)
     assert await visible(viewer) == ["shop_web"]
     assert await visible(operator) == await visible(ROOT) == ["shop_web", "from-env"]
     assert await visible(ROOT, replace(FIRST, secrets=True)) == ["shop_web", "from-env", "from-secret"]
@@ -70,13 +70,13 @@ async def test_each_role_sees_only_what_it_may(shop):
 
 
 async def test_another_stacks_operator_sees_and_restores_nothing(shop):
-    bob = await shop.person("bob", Grant(role="operator", stack="blog"))
+    bob = await shop.user("bob", Grant(role="operator", stack="blog"))
     for stack in ("shop", ""):
         assert not (await shop.api.revisions(RevisionsRequest(stack=stack), bob)).revisions
     for request in (FIRST, GetRevisionRequest(stack="shop"), GetRevisionRequest(stack="")):
         with pytest.raises(NotFound):
             await shop.api.get_revision(request, bob)
-    for peer in (bob, await shop.person("vic", Grant(role="viewer"))):
+    for peer in (bob, await shop.user("vic", Grant(role="viewer"))):
         with pytest.raises(PermissionDenied):
             await shop.api.rollback_stack(RollbackStackRequest(stack="shop", number=1, dry_run=True), peer)
     (first,) = await stored(shop)
@@ -92,7 +92,7 @@ async def test_another_stacks_operator_sees_and_restores_nothing(shop):
 
 
 async def test_a_rollback_grants_no_more_than_its_user_may(shop):
-    ann = await shop.person("ann", SHOP)
+    ann = await shop.user("ann", SHOP)
     await shop.deploy(ROOT, "shop", service(replicas=0, privileged=True))
     await shop.deploy(ann, "shop", service(replicas=0))
     with pytest.raises(PermissionDenied, match="privileged"):
@@ -102,7 +102,7 @@ async def test_a_rollback_grants_no_more_than_its_user_may(shop):
 
 
 async def test_an_automatic_rollback_grants_no_more_than_its_author_may(shop):
-    ann = await shop.person("ann", SHOP)
+    ann = await shop.user("ann", SHOP)
     await shop.deploy(ROOT, "shop", service(replicas=0, privileged=True))
     await shop.deploy(ann, "shop", service(), release=Release(atomic=True, timeout=1e-9))
     failed = (await shop.api.revisions(RevisionsRequest(stack="shop"), ann)).revisions[-1]
@@ -111,7 +111,7 @@ async def test_an_automatic_rollback_grants_no_more_than_its_author_may(shop):
 
 
 async def test_a_deploy_that_waits_for_pre_deploy_is_authorized_at_once(shop):
-    ann = await shop.person("ann", SHOP)
+    ann = await shop.user("ann", SHOP)
     with pytest.raises(PermissionDenied, match="privileged"):
         await shop.deploy(
             ann, "shop", replace(service(), pre_deploy=("true",)), service(name="b", privileged=True)
@@ -121,7 +121,7 @@ async def test_a_deploy_that_waits_for_pre_deploy_is_authorized_at_once(shop):
 
 async def test_an_operator_cannot_give_a_privileged_service_a_pre_deploy_command(shop):
     """The managers would run it with the service's privileges at the next automatic image update."""
-    ann, privileged = await shop.person("ann", SHOP), service(replicas=0, privileged=True)
+    ann, privileged = await shop.user("ann", SHOP), service(replicas=0, privileged=True)
     await shop.deploy(ROOT, "shop", privileged)
     found = await shop.leader.controller.read(lambda view: view.service_named("shop_web"))
     with pytest.raises(PermissionDenied, match="privileged"):
@@ -134,9 +134,9 @@ async def test_a_one_off_gets_only_its_own_stacks_login(shop):
         return await shop.leader.controller.read(lambda view: view.get(Service, id).spec.task.registry_auth)
 
     job = one_off(service(), "run", ())
-    assert await login(await shop.person("ann", SHOP), job) == "from-login"
+    assert await login(await shop.user("ann", SHOP), job) == "from-login"
     foreign = replace(job, name="blog_run", labels={**job.labels, **service("blog").labels})
-    assert await login(await shop.person("bob", Grant(role="operator", stack="blog")), foreign) == ""
+    assert await login(await shop.user("bob", Grant(role="operator", stack="blog")), foreign) == ""
 
 
 @pytest.mark.parametrize("name", ["../x", "/etc/x", "a//b", "", "a\0"])

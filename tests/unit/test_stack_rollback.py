@@ -140,8 +140,11 @@ def test_an_atomic_deploy_rolls_every_service_back(swarm, project):
     swarm("stack", "deploy", "--atomic", "shop")
     before = specs(swarm)
     write(project, {"web": service(2, environment=["CRASH=1"]), "db": service(2), "new": service(2)})
-    said = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
-    assert "revision 2 of stack shop failed: service shop_web" in said and "rolled back to revision 1" in said
+    stderr = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
+    assert (
+        "revision 2 of stack shop failed: service shop_web" in stderr
+        and "rolled back to revision 1" in stderr
+    )
     assert specs(swarm) == before
     assert states(swarm) == [(1, "succeeded"), (2, "failed"), (3, "succeeded")]
 
@@ -163,8 +166,8 @@ def test_an_atomic_deploy_is_rolled_back_on_timeout_by_the_next_leader(tmp_path,
 
 def test_a_first_atomic_deploy_has_nothing_to_return_to(swarm, project):
     write(project, {"web": service(1, environment=["CRASH=1"], restart="no")})
-    said = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
-    assert "It was not rolled back: stack shop has no earlier revision that worked" in said
+    stderr = swarm("stack", "deploy", "--atomic", "shop", code=1).stderr
+    assert "It was not rolled back: stack shop has no earlier revision that worked" in stderr
 
 
 def test_pre_deploy_runs_once_per_release_before_any_task_is_replaced(swarm, project):
@@ -201,9 +204,9 @@ def test_a_failed_pre_deploy_changes_no_service(swarm, project):
     before = specs(swarm)
     swarm.played.logs.append(LogMessage(task_id="t", data=b"no such table\n"))
     write(project, {"api": hooked(2, "CRASH", depends_on=["cache"]), "cache": service(2)})
-    said = swarm("stack", "deploy", "--prune", "shop", code=1).stderr
-    assert "the pre_deploy command of shop_api failed: task: non-zero exit (3)" in said
-    assert "no such table" in said and "No service was changed" in said
+    stderr = swarm("stack", "deploy", "--prune", "shop", code=1).stderr
+    assert "the pre_deploy command of shop_api failed: task: non-zero exit (3)" in stderr
+    assert "no such table" in stderr and "No service was changed" in stderr
     assert specs(swarm) == before
     assert "succeeded (current)" in swarm("stack", "history", "shop").stdout.splitlines()[2]
     assert "never ran" in swarm("stack", "rollback", "shop", "2", code=1).stderr

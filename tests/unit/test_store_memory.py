@@ -35,26 +35,26 @@ class TestMemoryStore(StoreContract):
 
 
 async def test_a_partitioned_manager_fails_and_its_watch_catches_up_later(server: MemoryServer) -> None:
-    far, near = MemoryStore(server), MemoryStore(server)
-    async with far.watch(0) as batches:
-        far.cut()
+    remote, local = MemoryStore(server), MemoryStore(server)
+    async with remote.watch(0) as batches:
+        remote.cut()
         with pytest.raises(Unavailable):
-            await far.list()
-        revision = await near.commit([Put(task("t1"))])
+            await remote.list()
+        revision = await local.commit([Put(task("t1"))])
         waiting = asyncio.ensure_future(anext(batches))
         for _ in range(5):
             await asyncio.sleep(0)
         assert not waiting.done()
-        far.heal()
+        remote.heal()
         assert (await within(waiting)).revision == revision
-    assert len((await far.list()).objects) == 1
+    assert len((await remote.list()).objects) == 1
 
 
 async def test_the_lease_of_a_partitioned_leader_expires(server: MemoryServer) -> None:
-    far, near = MemoryStore(server), MemoryStore(server)
-    async with far.campaign("far", ttl=0.01) as leadership:
-        next_leader = asyncio.create_task(lead_once(near, "near"))
-        far.cut()
+    remote, local = MemoryStore(server), MemoryStore(server)
+    async with remote.campaign("far", ttl=0.01) as leadership:
+        next_leader = asyncio.create_task(lead_once(local, "near"))
+        remote.cut()
         await within(leadership.lost())
         assert await within(next_leader) == "near"
 

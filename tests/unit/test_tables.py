@@ -57,8 +57,8 @@ def start() -> Tables:
 
 
 def change(tables: Tables, **fields: object) -> NetworkTable:
-    said = NetworkChange(network_id="net", **fields)  # type: ignore[arg-type]  # fields by name
-    tables.take(Assignments(complete=False, network_changes=(said,)))
+    delta = NetworkChange(network_id="net", **fields)  # type: ignore[arg-type]  # fields by name
+    tables.take(Assignments(complete=False, network_changes=(delta,)))
     return tables.networks["net"]
 
 
@@ -83,11 +83,11 @@ def test_a_change_to_an_unknown_table_asks_for_a_new_stream() -> None:
 
 def test_only_the_ports_of_the_named_services_are_replaced() -> None:
     tables = start()
-    news = (
+    changes = (
         IngressChange(service_id="s", ports=(port("s", 85, 3), port("s", 81))),
         IngressChange(service_id="t"),
     )
-    tables.take(Assignments(complete=False, ingress_changes=news))
+    tables.take(Assignments(complete=False, ingress_changes=changes))
     assert tables.ingress == (port("s", 81), port("s", 85, 3))
 
 

@@ -130,7 +130,7 @@ def test_variables_of_a_compose_project_may_hold_other_programs_templates():
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         ("{{range 3000000}}{{end}}", "after 200,000 evaluation steps"),
         ('{{$x := "x"}}{{range 25}}{{$x = print $x $x}}{{end}}', "after processing 8,000,000 characters"),
@@ -146,8 +146,8 @@ def test_variables_of_a_compose_project_may_hold_other_programs_templates():
     ],
     ids=range(8),
 )
-def test_a_template_that_is_too_expensive_is_refused(text: str, said: str) -> None:
-    with pytest.raises(Invalid, match=rf"env\[0\]: .*{said}"):
+def test_a_template_that_is_too_expensive_is_refused(text: str, expected: str) -> None:
+    with pytest.raises(Invalid, match=rf"env\[0\]: .*{expected}"):
         expand_container(task(env=(f"A={text}",)), NODE)
 
 

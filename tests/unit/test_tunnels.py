@@ -6,22 +6,22 @@ from itertools import permutations
 
 from cli.machine.tunnels import path_findings
 
-WELL = {"delay": 0.0005, "large": True}
-SILENT = {"delay": -1.0, "large": False}
+HEALTHY = {"delay": 0.0005, "large": True}
+UNREACHABLE = {"delay": -1.0, "large": False}
 
 
 def reported_faults(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
-    ways = dict.fromkeys(permutations(("m1", "m2", "w1"), 2), WELL)
+    ways = dict.fromkeys(permutations(("m1", "m2", "w1"), 2), HEALTHY)
     return [each.text.partition(":")[0] for each in path_findings({**ways, **answers}, 4789)]
 
 
 def test_each_fault_is_reported_once() -> None:
     assert reported_faults({}) == []
-    assert reported_faults({("m1", "w1"): SILENT}) == ["VXLAN packets are blocked between m1 and w1"]
-    assert reported_faults({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == [
+    assert reported_faults({("m1", "w1"): UNREACHABLE}) == ["VXLAN packets are blocked between m1 and w1"]
+    assert reported_faults({("m1", "w1"): UNREACHABLE, ("w1", "m1"): UNREACHABLE}) == [
         "VXLAN packets are blocked between m1 and w1"
     ]
-    lost = {pair: SILENT for pair in permutations(("m1", "m2", "w1"), 2) if "w1" in pair}
+    lost = {pair: UNREACHABLE for pair in permutations(("m1", "m2", "w1"), 2) if "w1" in pair}
     assert reported_faults(lost) == ["VXLAN packets are blocked between w1 and the other nodes"]
     narrow = {"delay": 0.0005, "large": False}
     assert reported_faults({("m1", "m2"): narrow}) == [
@@ -34,6 +34,6 @@ def test_each_fault_is_reported_once() -> None:
 
 def test_the_measured_mtu_is_advised_whichever_node_noticed() -> None:
     narrow = {"delay": 0.0005, "large": False, "mtu": 1280}
-    (finding,) = path_findings({("m1", "w1"): WELL, ("w1", "m1"): narrow}, 4789)
+    (finding,) = path_findings({("m1", "w1"): HEALTHY, ("w1", "m1"): narrow}, 4789)
     assert "mtu 1280" in finding.remedy
     assert "driver.mtu=1230" in finding.remedy

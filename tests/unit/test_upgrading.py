@@ -36,10 +36,10 @@ def test_managers_come_first_and_the_leader_last() -> None:
 
 
 def test_no_node_is_upgraded_while_the_cluster_is_unhealthy() -> None:
-    well = [node("m1", "leader"), node("w1")]
-    assert health_problem(well[1], well) == ""
-    assert "m2" in health_problem(well[1], [*well, node("m2", "unreachable")])
-    assert "down" in health_problem(node("w1", state=NodeState.DOWN), well)
+    healthy = [node("m1", "leader"), node("w1")]
+    assert health_problem(healthy[1], healthy) == ""
+    assert "m2" in health_problem(healthy[1], [*healthy, node("m2", "unreachable")])
+    assert "down" in health_problem(node("w1", state=NodeState.DOWN), healthy)
 
 
 @pytest.mark.parametrize(

@@ -23,54 +23,54 @@ def _task(id, service, node):
     return Task(id=id, service_id=service, node_id=node)
 
 
-def _report(figures, task, at, cores, memory=100):
+def _report(history, task, at, cores, memory=100):
     """Send a report every five seconds for a task that uses the given number of cores."""
     stats = [
         ContainerStats(task_id=task.id, timestamp=at + 5 * i, cpu_nanos=int(5e9 * cores * i), memory=memory)
         for i in (0, 1)
     ]
-    figures.take(task, None, stats[0])
-    figures.take(task, stats[0], stats[1])
+    history.take(task, None, stats[0])
+    history.take(task, stats[0], stats[1])
 
 
 def test_tasks_are_summed_by_service_and_by_node():
-    figures = Figures(Clock())
+    history = Figures(Clock())
     for id, service, node, cores in (
         ("a", "web", "n1", 0.5),
         ("b", "web", "n2", 1.0),
         ("c", "db", "n1", 2.0),
     ):
-        _report(figures, _task(id, service, node), 10, cores)
-    found = figures.now(("web",))
+        _report(history, _task(id, service, node), 10, cores)
+    found = history.now(("web",))
     assert {use.id: (use.cpu, use.memory) for use in found.services} == {"web": (1.5, 200), "db": (2.0, 100)}
     assert {use.id: use.cpu for use in found.nodes} == {"n1": 2.5, "n2": 1.0}
     assert [(use.id, use.cpu) for use in found.tasks] == [("a", 0.5), ("b", 1.0)]
-    figures.forget("b")
-    assert {use.id: use.cpu for use in figures.now().services} == {"web": 0.5, "db": 2.0}
+    history.forget("b")
+    assert {use.id: use.cpu for use in history.now().services} == {"web": 0.5, "db": 2.0}
 
 
 def test_only_the_last_hour_is_kept():
     clock = Clock()
-    figures, task = Figures(clock), _task("a", "web", "n1")
+    history, task = Figures(clock), _task("a", "web", "n1")
     for minute in range(HOUR + 5):
-        _report(figures, task, minute * MINUTE, minute)
+        _report(history, task, minute * MINUTE, minute)
         clock.at += MINUTE
-    (web,) = figures.now(past=True).services
+    (web,) = history.now(past=True).services
     assert len(web.cpu_hour) == HOUR == len(web.memory_hour)
     assert web.cpu_hour[-1] == pytest.approx(HOUR + 3)
-    assert not figures.now().services[0].cpu_hour
+    assert not history.now().services[0].cpu_hour
 
 
 def test_removed_services_are_forgotten():
     clock = Clock()
-    figures = Figures(clock)
-    _report(figures, _task("a", "web", "n1"), 0, 1)
-    figures.forget("a")
+    history = Figures(clock)
+    _report(history, _task("a", "web", "n1"), 0, 1)
+    history.forget("a")
     for minute in range(1, 3):
         clock.at += MINUTE
-        _report(figures, _task("b", "db", "n1"), minute * MINUTE, 1)
-    assert [use.id for use in figures.now(past=True).services] == ["db"]
-    assert not figures._services.get("web")
+        _report(history, _task("b", "db", "n1"), minute * MINUTE, 1)
+    assert [use.id for use in history.now(past=True).services] == ["db"]
+    assert not history._services.get("web")
 
 
 def test_a_machine_reports_all_its_processes(tmp_path):
@@ -86,14 +86,14 @@ def test_a_machine_reports_all_its_processes(tmp_path):
 
 def test_a_machines_usage_is_kept_until_it_stops_reporting():
     clock = Clock()
-    figures = Figures(clock)
+    history = Figures(clock)
     node = Node(id="n1", description=NodeDescription(resources=Resources(nano_cpus=4 * 10**9)))
     for _ in range(13):
-        figures.take_machine(node, MachineStats(cpu_share=0.5, memory=7, disk=3, disk_size=9))
+        history.take_machine(node, MachineStats(cpu_share=0.5, memory=7, disk=3, disk_size=9))
         clock.at += 5
-    (use,) = figures.now(past=True).machines
+    (use,) = history.now(past=True).machines
     assert (use.cpu, use.memory, use.disk_size, use.cpu_hour, use.disk_hour) == (2.0, 7, 9, (2.0,), (3.0,))
-    figures.take_machine(node, MachineStats(cpu_share=float("nan")))
-    assert figures.now().machines[0].cpu == 0
+    history.take_machine(node, MachineStats(cpu_share=float("nan")))
+    assert history.now().machines[0].cpu == 0
     clock.at += MINUTE
-    assert figures.now().machines == ()
+    assert history.now().machines == ()

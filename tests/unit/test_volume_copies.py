@@ -101,11 +101,11 @@ def test_a_deploy_warns_about_tasks_that_share_a_volume(words: str, first: str, 
     """The warning is the same before and after the tasks are placed."""
     stage = _stage("volume nas type=nfs", "volume cache per_node=true", "nobody-leads")
     stage.do(f"create web image=a:1 {words}")
-    for said in (first, then):
+    for warnings in (first, then):
         service = stage.view.by_name(Service, "web")
         assert service is not None
         notes = "".join(notes_on_volumes(stage.view, [service]))
-        assert said in notes and bool(said) == bool(notes), notes
+        assert warnings in notes and bool(warnings) == bool(notes), notes
         stage.do("new-leader")
 
 

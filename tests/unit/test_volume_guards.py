@@ -20,9 +20,9 @@ from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 
 
-@pytest.mark.parametrize("said", ["bk", "s_bk"])
-def test_backups_use_the_newest_version_of_their_own_stacks_secret(said):
-    spec = VolumeSpec(name="data", labels={STACK_LABEL: "s"}, backup=BackupSpec(to="/b", secret=said))
+@pytest.mark.parametrize("setting", ["bk", "s_bk"])
+def test_backups_use_the_newest_version_of_their_own_stacks_secret(setting):
+    spec = VolumeSpec(name="data", labels={STACK_LABEL: "s"}, backup=BackupSpec(to="/b", secret=setting))
     state = State(SeededIds(1))
     versions = [
         Secret(

@@ -157,17 +157,17 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
     keeper = BackupScheduler(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
-    at_work: list[str] = []
+    active: list[str] = []
     most, made = 0, asyncio.Semaphore(0)
 
     async def back_up(demand: Demand) -> None:
         async def messages() -> AsyncIterator[AnswerMessage]:
             nonlocal most
             yield AnswerMessage(demand_id=demand.id)
-            at_work.append(demand.id)
-            most = max(most, len(at_work))
+            active.append(demand.id)
+            most = max(most, len(active))
             await asyncio.sleep(0.05)
-            at_work.remove(demand.id)
+            active.remove(demand.id)
             made.release()
             yield AnswerMessage(reply=NodeReply(kind="result", text='{"snapshot": "1"}'))
 
@@ -223,19 +223,19 @@ async def test_a_replica_without_a_node_is_reported_until_it_has_one() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
     keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
-    said = asyncio.Queue[str]()
+    replies = asyncio.Queue[str]()
     controller.observe(
-        lambda _, changes: [said.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]
+        lambda _, changes: [replies.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]
     )
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     volume = Volume(id="v", spec=VolumeSpec(name="data", copies=2), node_id="n1")
     async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run()):
         await controller.loaded.wait()
         await controller.submit(lambda tx: [tx.put(home), tx.put(volume)])
-        await said.get()
-        assert "1 of its copies is missing" in await said.get()
+        await replies.get()
+        assert "1 of its copies is missing" in await replies.get()
         await controller.submit(lambda tx: tx.put(replace(home, id="n2")))
-        assert await said.get() == ""
+        assert await replies.get() == ""
 
 
 async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(

@@ -37,7 +37,7 @@ from pyswarm.status.up_to_date import Known
 from tests.unit.test_cli_convergence import assess
 from tests.unit.test_cli_convergence import service as slot_service
 from tests.unit.test_cli_convergence import task as slot_task
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 from web import state
 
 NODE = Node(
@@ -77,7 +77,7 @@ async def following_state(page):
     async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
         known = {"objects": {}, "status": {}}
 
-        async def told(condition):
+        async def wait_for_state(condition):
             async with asyncio.timeout(15):
                 while not condition(known):
                     message = await socket.receive_json()
@@ -90,12 +90,12 @@ async def following_state(page):
                     known["status"].update(message.get("status", {}))
             return known
 
-        yield told
+        yield wait_for_state
 
 
 async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_expires(tmp_path, monkeypatch):
     monkeypatch.setattr(state, "SIGN_IN_TIMEOUT", 0.2)
-    async with page_over(tmp_path, NODE, signed_in=False) as page:
+    async with web_client_over(tmp_path, NODE, signed_in=False) as page:
         app, owner = page.http.server.app, page.auth.owner
         watch = app[state.KEY].of(owner)
         assert watch.idle
@@ -114,9 +114,9 @@ async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_e
 
 
 async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
-    async with page_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
-        async with following_state(page) as told:
-            known = await told(lambda k: ("task", "t2") in k["objects"])
+    async with web_client_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
+        async with following_state(page) as wait_for_state:
+            known = await wait_for_state(lambda k: ("task", "t2") in k["objects"])
             assert known["last"]["snapshot"]
             assert known["status"]["service/s1"]["progress"]["running"] == 2
             assert "trouble" not in known["status"]["service/s1"]
@@ -126,23 +126,28 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
             page.manager.report(
                 _task(1), TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (137): OOM killed")
             )
-            known = await told(lambda k: k["status"]["service/s1"].get("trouble"))
+            known = await wait_for_state(lambda k: k["status"]["service/s1"].get("trouble"))
             assert known["objects"]["task", "t1"]["status"]["err"].endswith("OOM killed")
             assert "1 of 2 running" in known["status"]["service/s1"]["trouble"]["lines"][0]
             assert any("memory" in text for text in known["status"]["service/s1"]["trouble"]["todo"])
             await page("DELETE", "/api/services/s1")
-            await told(lambda k: k["objects"].get(("service", "s1"), {}).get("pending_delete", True))
+            await wait_for_state(
+                lambda k: k["objects"].get(("service", "s1"), {}).get("pending_delete", True)
+            )
 
 
 async def test_a_node_with_default_settings_still_has_a_spec(tmp_path):
-    async with page_over(tmp_path, replace(NODE, spec=NodeSpec())) as page, following_state(page) as told:
-        known = await told(lambda k: ("node", "n1") in k["objects"])
+    async with (
+        web_client_over(tmp_path, replace(NODE, spec=NodeSpec())) as page,
+        following_state(page) as wait_for_state,
+    ):
+        known = await wait_for_state(lambda k: ("node", "n1") in k["objects"])
         assert known["objects"]["node", "n1"]["spec"] == {}
         assert (await page("GET", "/api/objects/node/n1"))["spec"] == {}
 
 
 async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
-    async with page_over(tmp_path, NODE, WEB, _task(1)) as page:
+    async with web_client_over(tmp_path, NODE, WEB, _task(1)) as page:
         async with following_state(page) as first, following_state(page) as second:
             one = await first(lambda k: ("task", "t1") in k["objects"])
             two = await second(lambda k: ("task", "t1") in k["objects"])
@@ -152,8 +157,10 @@ async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
 async def test_secret_values_are_never_sent(tmp_path):
     secret = Secret(id="x1", spec=SecretSpec(name="key", data=b"hunter2"))
     config = Config(id="c1", spec=ConfigSpec(name="site", data=b"listen 80;"))
-    async with page_over(tmp_path, secret, config) as page, following_state(page) as told:
-        known = await told(lambda k: ("secret", "x1") in k["objects"] and ("config", "c1") in k["objects"])
+    async with web_client_over(tmp_path, secret, config) as page, following_state(page) as wait_for_state:
+        known = await wait_for_state(
+            lambda k: ("secret", "x1") in k["objects"] and ("config", "c1") in k["objects"]
+        )
         assert "hunter2" not in str(known) and "listen" not in str(known)
         assert "hunter2" not in str(await page("GET", "/api/objects/secret/x1"))
         assert (await page("GET", "/api/objects/config/c1"))["spec"]["data"] == "listen 80;"
@@ -169,7 +176,7 @@ async def test_secret_values_are_never_sent(tmp_path):
     ],
 )
 async def test_services_are_changed(tmp_path, path, body, changed):
-    async with page_over(tmp_path, NODE, WEB) as page:
+    async with web_client_over(tmp_path, NODE, WEB) as page:
         await page("POST", f"/api/services/s1/{path}", body)
         service = page.manager.objects(lambda view: view.get(Service, "s1"))
         assert changed(service.spec), service.spec
@@ -199,14 +206,14 @@ async def test_services_are_changed(tmp_path, path, body, changed):
 )
 async def test_invalid_actions_are_refused_with_the_reason(tmp_path, method, path, body, status, said):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
-    async with page_over(tmp_path, NODE, WEB, volume) as page:
+    async with web_client_over(tmp_path, NODE, WEB, volume) as page:
         before = page.manager.objects(lambda view: (list(view.services()), list(view.nodes())))
         assert said in (await page(method, path, body, status=status))["error"]
         assert page.manager.objects(lambda view: (list(view.services()), list(view.nodes()))) == before
 
 
 async def test_nodes_are_changed(tmp_path):
-    async with page_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as page:
         await page("POST", "/api/nodes/atlas/availability", {"availability": "drain"})
         await page("POST", "/api/nodes/n1/labels", {"labels": {"disk": "ssd"}})
         node = page.manager.objects(lambda view: view.get(Node, "n1"))
@@ -215,14 +222,14 @@ async def test_nodes_are_changed(tmp_path):
 
 async def test_removing_a_node_warns_of_the_only_copy_of_a_volume(tmp_path):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
-    async with page_over(tmp_path, NODE, volume) as page:
+    async with web_client_over(tmp_path, NODE, volume) as page:
         assert await page("GET", "/api/nodes/n1/removal") == {
             "warnings": ["atlas has the only copy of volume data"]
         }
 
 
 async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         for kind in ("networks", "secrets", "configs"):
             made = await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"})
             await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"}, status=409)

@@ -7,12 +7,12 @@ import re
 import pytest
 from aiohttp import WSServerHandshakeError
 
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 from web import csrf
 
 
 async def test_a_token_signs_in_one_browser(tmp_path):
-    async with page_over(tmp_path, signed_in=False) as page:
+    async with web_client_over(tmp_path, signed_in=False) as page:
         assert (await page("GET", "/api/session", status=401))["auth"] == "token"
         token = page.auth.token()
         await page("POST", "/api/session", {"token": "x" + token}, status=403)
@@ -28,14 +28,14 @@ async def test_a_token_signs_in_one_browser(tmp_path):
 
 
 async def test_a_new_token_replaces_the_one_before(tmp_path):
-    async with page_over(tmp_path, signed_in=False) as page:
-        former = page.auth.token()
+    async with web_client_over(tmp_path, signed_in=False) as page:
+        previous = page.auth.token()
         page.auth.token()
-        await page("POST", "/api/session", {"token": former}, status=403)
+        await page("POST", "/api/session", {"token": previous}, status=403)
 
 
 async def test_signing_out_ends_the_session(tmp_path):
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         jar = list(page.http.session.cookie_jar)
         await page("DELETE", "/api/session")
         page.http.session.cookie_jar.update_cookies({each.key: each for each in jar})
@@ -43,7 +43,7 @@ async def test_signing_out_ends_the_session(tmp_path):
 
 
 async def test_no_data_without_a_session(tmp_path):
-    async with page_over(tmp_path, signed_in=False) as page:
+    async with web_client_over(tmp_path, signed_in=False) as page:
         for resource in page.http.server.app.router.resources():
             for route in resource:
                 if route.method == "HEAD" or not resource.canonical.startswith("/api/"):
@@ -68,14 +68,14 @@ async def test_no_data_without_a_session(tmp_path):
     ],
 )
 async def test_a_cross_site_request_changes_nothing(tmp_path, headers):
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         await page("POST", "/api/networks", {"name": "mine"}, status=403, **headers)
         assert page.manager.objects(lambda view: list(view.networks())) == []
         await page("POST", "/api/networks", {"name": "mine"})
 
 
 async def test_a_cross_site_request_cannot_read_a_stream(tmp_path):
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
             assert (await socket.receive_json())["snapshot"]
         for origin in ("https://evil.example", None):
@@ -84,7 +84,7 @@ async def test_a_cross_site_request_cannot_read_a_stream(tmp_path):
 
 
 async def test_the_content_security_policy_allows_only_the_web_uis_own_code(tmp_path):
-    async with page_over(tmp_path, signed_in=False) as page:
+    async with web_client_over(tmp_path, signed_in=False) as page:
         for path in ("/", "/services/web", "/static/main.js", "/api/session", "/static/none.js"):
             async with page.http.get(path) as response:
                 policy = response.headers["Content-Security-Policy"]
@@ -97,7 +97,7 @@ async def test_the_content_security_policy_allows_only_the_web_uis_own_code(tmp_
 
 
 async def test_only_the_web_uis_own_files_are_served(tmp_path):
-    async with page_over(tmp_path, signed_in=False) as page:
+    async with web_client_over(tmp_path, signed_in=False) as page:
         for path in ("/static/..%2fapp.py", "/static/%2fetc%2fpasswd", "/static/app.py"):
             await page("GET", path, status=404)
         async with page.http.get("/static/app.css") as first:

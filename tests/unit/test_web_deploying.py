@@ -9,7 +9,7 @@ import pytest
 
 from pyswarm.objects import Node, NodeState, NodeStatus, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 from web import deploying
 
 NODE = Node(id="n1", spec=NodeSpec(), status=NodeStatus(state=NodeState.READY))
@@ -32,7 +32,7 @@ def sent(text: str, **more: object) -> dict:
 
 
 async def test_errors_are_reported_at_their_lines(tmp_path: Path) -> None:
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         found = await page(
             "POST",
             "/api/compose/check",
@@ -50,7 +50,7 @@ async def test_errors_are_reported_at_their_lines(tmp_path: Path) -> None:
 async def test_referenced_files_come_from_the_upload_or_are_reported_missing(tmp_path: Path) -> None:
     secret = tmp_path / "secret.env"
     secret.write_text("A=of this machine")
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         found = await page("POST", "/api/compose/check", sent(SHOP))
         assert found["missing"] == ["app.env"]
         assert found["problems"][0]["text"].startswith("cannot read app.env: the file is not among")
@@ -72,7 +72,7 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
 ) -> None:
     monkeypatch.setenv("TOKEN", "of this process")
     monkeypatch.setitem(sys.modules, "networkx", None)  # the server must work without importing it
-    async with page_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as page:
         text = "services: {a: {image: 'x:1', environment: ['A=$TOKEN', 'B=$PWD$HOME']}}"
         found = await page("POST", "/api/compose/plan", sent(text))
         assert "process" not in str(found)
@@ -81,7 +81,7 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
 
 
 async def test_a_relative_bind_mount_is_refused(tmp_path: Path) -> None:
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         text = "services:\n  a:\n    image: x\n    volumes:\n      - /srv:/a\n      - ./site:/b\n      - ~/c:/c\n"
         found = await page("POST", "/api/compose/check", sent(text))
         assert [each["line"] for each in found["problems"]] == [6, 7]
@@ -89,7 +89,7 @@ async def test_a_relative_bind_mount_is_refused(tmp_path: Path) -> None:
 
 
 async def test_the_plan_has_waves_and_changes_nothing(tmp_path: Path) -> None:
-    async with page_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as page:
         files = {"compose.yml": SHOP, "app.env": "A=1"}
         found = await page("POST", "/api/compose/plan", {"stack": "shop", "files": files})
         names = [[change["name"] for change in wave] for wave in found["waves"]]
@@ -102,7 +102,7 @@ async def test_the_plan_has_waves_and_changes_nothing(tmp_path: Path) -> None:
 
 async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> None:
     text = "services: {a: {image: 'x:1', deploy: {update_config: {monitor: 0s}, restart_policy: {condition: none}}}}"
-    async with page_over(tmp_path, NODE, live=True) as page:
+    async with web_client_over(tmp_path, NODE, live=True) as page:
         found = await page("POST", "/api/compose/deploy", sent(text))
         assert found["actions"][-1] == "Creating service shop_a"
         (service,) = found["services"]
@@ -124,7 +124,7 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
 
 async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deploying, "MAX_BYTES", 1_000)
-    async with page_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as page:
         for body, words in (
             ({}, "no file"),
             ({"files": {"../x": ""}}, "not a valid file name"),

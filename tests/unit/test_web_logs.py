@@ -11,7 +11,7 @@ import pytest
 from pyswarm.api import LogMessage
 from pyswarm.objects import Node, NodeDescription, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
-from tests.unit.web_client import Page, page_over
+from tests.unit.web_client import WebClient, web_client_over
 from web import logs
 
 SECOND = 1_790_000_000
@@ -49,7 +49,7 @@ def texts(answer: dict) -> list[str]:
     return answer["rows"][3::4]
 
 
-async def all_of(page: Page, query: str) -> list[str]:
+async def all_of(page: WebClient, query: str) -> list[str]:
     """Fetch the log page by page, back to its beginning."""
     found: list[str] = []
     before, asked = None, 0
@@ -77,7 +77,7 @@ async def test_paged_history_has_every_line_exactly_once(
         if number % 8 == 0:
             lines.append(line(2, nanos, f"calm {number}"))
     lines.append(line(3, 5, "once"))
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines
         found = await all_of(page, "of=web")
         assert sorted(found) == sorted(each.data.decode().strip() for each in lines)
@@ -88,7 +88,7 @@ async def test_paged_history_has_every_line_exactly_once(
 
 async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path) -> None:
     lines = [line(1, 2_000, "a"), line(2, 3_000, "b", stream="stderr"), line(1, 4_000, "é" * 9_000)]
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines
         answer = await page("GET", "/api/logs?of=web")
         assert answer["tasks"] == [["t1", "web", 1, "n1"], ["t2", "web", 2, "n1"]]
@@ -102,7 +102,7 @@ async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
 ) -> None:
     monkeypatch.setattr(logs, "MAX_BATCH", 50)
     lines = [line(1, number * 1_000, str(number)) for number in range(1_500)]
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines
         async with page.http.ws_connect("/api/logs/follow?of=web", headers={"Origin": page.origin}) as socket:
             found: list[str] = []
@@ -120,7 +120,7 @@ async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
 
 async def test_the_download_equals_the_commands_output(tmp_path: Path) -> None:
     lines = [line(1, 2_000, "a <b>"), line(2, 3_000, "b" * 9_000)]
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         page.manager.played.logs = lines
         text = await page("GET", "/api/logs/file?of=web")
         printed = await asyncio.to_thread(page.manager, "logs", "-t", "web")
@@ -129,7 +129,7 @@ async def test_the_download_equals_the_commands_output(tmp_path: Path) -> None:
 
 
 async def test_an_unknown_source_or_invalid_time_is_an_error(tmp_path: Path) -> None:
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         assert (
             "no such task or service: wep (did you mean"
             in (await page("GET", "/api/logs?of=wep", status=404))["error"]

@@ -6,7 +6,7 @@ import asyncio
 
 from pyswarm.objects import GitSource
 from tests.unit.stack_releases import NODES, pinned, project, service, specs, write
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 
 __all__ = ["project"]
 
@@ -18,7 +18,7 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
     web = service(image="app", volumes=["./static:/static"], configs=["logo"])
     write(project, {"web": web, "tool": service(profiles=["tools"])}, configs={"logo": {"file": "logo.png"}})
     monkeypatch.setenv("SIZE", "large")
-    async with page_over(tmp_path, *NODES, live=True) as page:
+    async with web_client_over(tmp_path, *NODES, live=True) as page:
         page.manager.played.answers["image.resolve"] = {"pinned": pinned(1), "created": 1.0}
         options = ("-c", "compose.yml", "-c", "more.yml", "--env-file", "../prod.env", "--profile", "tools")
         await asyncio.to_thread(page.manager, "stack", "deploy", "-d", *options, "shop")
@@ -49,7 +49,7 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
 
 
 async def test_revisions_that_do_not_exist_are_refused(tmp_path):
-    async with page_over(tmp_path, *NODES, live=True) as page:
+    async with web_client_over(tmp_path, *NODES, live=True) as page:
         assert (await page("GET", "/api/stacks/shop/revisions"))["revisions"] == []
         await page("GET", "/api/stacks/shop/files", status=404)
         await page("POST", "/api/stacks/shop/revisions/1/rollback", {}, status=404)
@@ -58,7 +58,7 @@ async def test_revisions_that_do_not_exist_are_refused(tmp_path):
 
 
 async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, project):
-    async with page_over(tmp_path, *NODES, GitSource(id="shop", revision=2), live=True) as page:
+    async with web_client_over(tmp_path, *NODES, GitSource(id="shop", revision=2), live=True) as page:
 
         async def after(*command: str) -> str:
             await asyncio.to_thread(page.manager, "stack", *command)

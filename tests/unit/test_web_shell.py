@@ -9,7 +9,7 @@ from aiohttp import WSMsgType
 
 from pyswarm.objects import Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import NodeSpec, ServiceSpec
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 from web import terminal
 
 OBJECTS = (
@@ -23,7 +23,7 @@ OBJECTS = (
 
 
 async def test_a_shell_is_a_terminal_in_a_running_task(tmp_path: Path) -> None:
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         page.manager.played.exec_code = 3
         path = "/api/shell/t1?command=" + "ash+-c+'echo+a+b'"
         async with page.http.ws_connect(path, headers={"Origin": page.origin}) as socket:
@@ -43,7 +43,7 @@ async def test_a_shell_is_a_terminal_in_a_running_task(tmp_path: Path) -> None:
 
 
 async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: Path) -> None:
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         async with page.http.get("/terminal") as response:
             policy = response.headers["Content-Security-Policy"]
         assert "frame-ancestors 'self'" in policy
@@ -57,7 +57,7 @@ async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: P
 async def test_the_terminal_library_is_served_from_its_package_or_reported_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with page_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as page:
         assert "xterm" in await page("GET", "/terminal/library.js")
         assert ".xterm" in await page("GET", "/terminal/library.css")
         monkeypatch.setattr(terminal, "LIBRARY", "no_such_package")

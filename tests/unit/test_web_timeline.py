@@ -28,7 +28,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from tests.unit.web_client import page_over
+from tests.unit.web_client import web_client_over
 from web.event_text import EventFormatter
 
 WEB = Service(
@@ -58,7 +58,7 @@ def states(*found: TaskStatus) -> list[Task]:
 
 
 @pytest.mark.parametrize(
-    ("objects", "said"),
+    ("objects", "expected"),
     [
         (
             [WEB, image(WEB, "web:2"), replace(WEB, spec=replace(WEB.spec, mode=ServiceMode(replicas=3)))],
@@ -88,14 +88,14 @@ def states(*found: TaskStatus) -> list[Task]:
         ),
     ],
 )
-def test_changes_are_described_in_text(objects: list, said: list[str | None]) -> None:
-    narrator = EventFormatter()
+def test_changes_are_described_in_text(objects: list, expected: list[str | None]) -> None:
+    formatter = EventFormatter()
     events = [event("update" if number else "create", obj) for number, obj in enumerate(objects)]
-    assert [told and told["said"] for told in map(narrator.tell, events)] == said
+    assert [entry and entry["said"] for entry in map(formatter.tell, events)] == expected
 
 
 async def test_past_events_come_first_and_then_live_ones(tmp_path: Path) -> None:
-    async with page_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as page:
         await page("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": FILE}, "resolve": False})
         async with page.http.ws_connect("/api/events", headers={"Origin": page.origin}) as socket:
             found = (await socket.receive_json(timeout=10))["events"]

@@ -66,7 +66,7 @@ class Bench:
         self.reports: dict[str, list[TaskStatus]] = {}
         self.left_at_end: dict[str, tuple[bool, bool]] = {}
         """Whether container and namespace were still there when a task's end was reported."""
-        self._news = asyncio.Event()
+        self._changed = asyncio.Event()
         self.managers: ManagerLink | None = None
         self.worker = self.make()
 
@@ -98,7 +98,7 @@ class Bench:
             machine = self.machine
             left = (update.task_id in machine.containers, update.task_id in machine.namespaces)
             self.left_at_end[update.task_id] = left
-        self._news.set()
+        self._changed.set()
 
     def last(self, task_id: str) -> TaskStatus:
         return self.reports[task_id][-1]
@@ -111,8 +111,8 @@ class Bench:
         try:
             async with asyncio.timeout(DEADLINE):
                 while not condition():
-                    self._news.clear()
-                    with_timer = asyncio.create_task(self._news.wait())
+                    self._changed.clear()
+                    with_timer = asyncio.create_task(self._changed.wait())
                     await asyncio.wait((with_timer,), timeout=0.01)
                     with_timer.cancel()
         except TimeoutError:

@@ -20,7 +20,7 @@ from web.auth import TokenAuth
 
 
 @dataclass
-class Page:
+class WebClient:
     """`await page("GET", "/api/session")` returns the response's JSON. An error fails the test unless `status` expects
     it."""
 
@@ -47,16 +47,16 @@ class Page:
 
 
 @asynccontextmanager
-async def page_over(
+async def web_client_over(
     directory: Path, *objects: Object, live: bool = False, signed_in: bool = True
-) -> AsyncGenerator[Page]:
+) -> AsyncGenerator[WebClient]:
     """Serve the web UI of a manager that stores `objects`. With `live`, its reconcilers run too."""
     with CliManager(directory, live=live, objects=objects) as manager:
         async with Client.local(directory / "pyswarm.sock") as client:
             auth = TokenAuth(client, "ann")
             server = TestServer(application(auth, SystemClock()))
             async with TestClient(server) as http:
-                page = Page(manager, http, auth)
+                page = WebClient(manager, http, auth)
                 if signed_in:
                     await page("POST", "/api/session", {"token": auth.token()})
                 yield page

@@ -24,9 +24,9 @@ from tests.chaos.storm import oracle, stack
 from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster
 
-DISK = 2000
+DISK_MIB = 2000
 """MiB of each worker."""
-PATIENCE = 300.0
+TIMEOUT = 300.0
 """Seconds. A node whose agent was stopped counts as down only after three minutes."""
 
 
@@ -37,7 +37,7 @@ def storm(letter: str, seed: int) -> Iterator[Storm]:
     swarm = LabCluster(letter, 1, 3, private_dirs=(private,))
     try:
         for machine in swarm.lab.machines[1:]:
-            disks.give(machine, DISK)
+            disks.attach(machine, DISK_MIB)
         swarm.init()
         swarm.lab.join_all()
         with Storm(swarm, random.Random(seed)).under_load() as running:
@@ -127,18 +127,18 @@ class Storm:
     def _deploy(self) -> None:
         file = self._swarm.directory / "compose.yml"
         file.write_text(stack.compose_file(self._swarm.directory / "backups", self._version))
-        self._swarm.cli("stack", "deploy", "--timeout", f"{PATIENCE:.0f}s", "-c", str(file), "storm")
+        self._swarm.cli("stack", "deploy", "--timeout", f"{TIMEOUT:.0f}s", "-c", str(file), "storm")
 
     def _update(self, service: str) -> None:
         """Replace every task. The anonymous volume's content has to come back from the trash."""
         self._version += 1
         text, name = f"scratch {self._version}", f"rescued{self._version}"
-        self._swarm.wait_running("storm_scratch", 1, PATIENCE)
+        self._swarm.wait_running("storm_scratch", 1, TIMEOUT)
         self._swarm.cli("exec", "storm_scratch.1", "sh", "-c", f"echo {text} > /scratch/file")
         before = self._trashed_scratch()
         self._deploy()
         (id,) = until(
-            lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", PATIENCE
+            lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", TIMEOUT
         )
         self._swarm.cli("volume", "trash", "--restore", id, "--name", name)
         assert (self._home(name).state / f"agent/volumes/{name}/_data/file").read_text() == f"{text}\n"
@@ -166,9 +166,7 @@ class Storm:
         self._swarm.cli("node", "update", "--availability", "drain", second.name)
         (third,) = (each for each in self._workers if each not in (first, second))
         for each in (*self._ledgers, "scratch"):
-            until(
-                lambda each=each: self._swarm.on(f"storm_{each}", third.name), f"{each} has moved", PATIENCE
-            )
+            until(lambda each=each: self._swarm.on(f"storm_{each}", third.name), f"{each} has moved", TIMEOUT)
         for machine in (first, second):
             self._swarm.cli("node", "update", "--availability", "active", machine.name)
 
@@ -189,11 +187,11 @@ class Storm:
 
     def _leave_and_join(self, service: str) -> None:
         with self._losing_node(service, wait_for_copies=False) as home:
-            former = self._swarm.nodes()[home.name].id
+            old_id = self._swarm.nodes()[home.name].id
             home.pyswarm("leave")
-            self._swarm.wait_node(home.name, NodeState.DOWN, PATIENCE)
+            self._swarm.wait_node(home.name, NodeState.DOWN, TIMEOUT)
             if removed_first := self._rng.random() < 0.5:
-                self._swarm.cli("node", "rm", former)
+                self._swarm.cli("node", "rm", old_id)
             self._swarm.lab.join(home)
             if not removed_first:
                 self._swarm.cli("node", "rm", home.name)
@@ -230,7 +228,7 @@ class Storm:
         until(
             lambda: not any(each.severe for each in self._swarm.nodes()[machine.name].description.findings),
             f"{machine.name} no longer reports a full disk",
-            PATIENCE,
+            TIMEOUT,
         )
 
     @contextmanager
@@ -239,11 +237,11 @@ class Storm:
         service has failed over to. That copy has to be at least as new as the one that was reported before."""
         names, began = [name for each in stack.VOLUMES.values() for name in each], time.time()
         if wait_for_copies:
-            until(lambda: all(self._copy_time(name) > began for name in names), "copies are fresh", PATIENCE)
+            until(lambda: all(self._copy_time(name) > began for name in names), "copies are fresh", TIMEOUT)
         before = {name: (self._volume(name).started_from, self._copy_time(name)) for name in names}
         home = self._home(stack.VOLUMES[service][0])
         yield home
-        self._swarm.wait_node(home.name, NodeState.READY, PATIENCE)
+        self._swarm.wait_node(home.name, NodeState.READY, TIMEOUT)
         self._wait_for_writes()
         for ledger in self._ledgers.values():
             name = stack.VOLUMES[ledger.name][0]
@@ -273,7 +271,7 @@ class Storm:
         return self._machine(self._volume(name).node_id)
 
     def _missing(self, ledger: oracle.Ledger) -> dict[int, float]:
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         while (missing := ledger.missing()) is None:
             assert time.monotonic() < deadline, f"{ledger.name} does not answer"
             time.sleep(oracle.PAUSE)
@@ -282,14 +280,14 @@ class Storm:
     def _wait_for_writes(self) -> None:
         now = time.time() + 1.0  # an answer that was already on its way does not count
         for ledger in self._ledgers.values():
-            until(lambda ledger=ledger: ledger.written_since(now), f"{ledger.name} takes writes", PATIENCE)
+            until(lambda ledger=ledger: ledger.written_since(now), f"{ledger.name} takes writes", TIMEOUT)
 
     def _wait_for_failover(self, service: str, home: Machine) -> None:
         others = [each.name for each in self._workers if each != home]
         until(
             lambda: any(self._swarm.on(f"storm_{service}", name) for name in others),
             f"{service} runs on another node",
-            PATIENCE,
+            TIMEOUT,
         )
 
     def _watch_writers(self, over: threading.Event) -> None:

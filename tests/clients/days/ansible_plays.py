@@ -52,15 +52,15 @@ def play(what: str, tags: str, *more: str) -> None:
         },
     )
     changed, failed = [], []
-    for name, said in re.findall(
+    for name, task_output in re.findall(
         r"^TASK \[(.*?)\] \**\n(.*?)(?=^TASK|^PLAY RECAP|\Z)", done.stdout, re.M | re.S
     ):
-        if re.search(r"^changed:", said, re.M):
+        if re.search(r"^changed:", task_output, re.M):
             changed.append(name)
             if what != "first" and tags != "look":
-                print(said)
-        if re.search(r"^(fatal|failed):", said, re.M):
-            failed.append(f"{name}: {said.strip()[:1500]}")
+                print(task_output)
+        if re.search(r"^(fatal|failed):", task_output, re.M):
+            failed.append(f"{name}: {task_output.strip()[:1500]}")
     print(f"{tags}, {what}: {done.returncode}, changed: {', '.join(changed) or 'nothing'}")
     for each in failed or ([done.stderr[-2000:]] if done.returncode else []):
         print(f"  failed: {each}")

@@ -13,11 +13,11 @@ from contextlib import closing
 from pathlib import Path
 
 from docker import types
-from docker_py import IDLE, api, of, say, until
-from single_requests import ask, asked_for, output, shown, started
+from docker_py import IDLE, api, of, report, until
+from single_requests import inspect, output, request, request_create, started
 
 STUBBORN = ["sh", "-c", "trap '' TERM; touch /ready; while :; do sleep 1; done"]
-POLITE = ["sh", "-c", "trap 'exit 7' TERM; touch /ready; while :; do sleep 1 & wait; done"]
+EXITS_ON_TERM = ["sh", "-c", "trap 'exit 7' TERM; touch /ready; while :; do sleep 1 & wait; done"]
 
 
 def run_in(container, command, **options):
@@ -42,18 +42,18 @@ def next_event(stream, action):
 def lifecycle():
     check = {"Test": ["CMD", "test", "-e", "/ok"], "Interval": 10**8, "Retries": 1}
     one = started(Healthcheck=check)
-    until(lambda: shown(one)["State"]["Health"]["Status"] == "unhealthy")
+    until(lambda: inspect(one)["State"]["Health"]["Status"] == "unhealthy")
     run_in(one, "touch /ok")
-    until(lambda: shown(one)["State"]["Health"]["Status"] == "healthy")
-    say("unhealthy, then healthy", shown(one)["State"]["Status"], shown(one)["RestartCount"])
+    until(lambda: inspect(one)["State"]["Health"]["Status"] == "healthy")
+    report("unhealthy, then healthy", inspect(one)["State"]["Status"], inspect(one)["RestartCount"])
     guest = started(host={"NetworkMode": f"container:{one}"})
     api.kill(one)
-    say("outlives its network's owner", run_in(guest, "echo alive"))
+    report("outlives its network's owner", run_in(guest, "echo alive"))
 
     (node,) = api.nodes()
     api.update_node(node["ID"], node["Version"]["Index"], {**node["Spec"], "Availability": "drain"})
     try:
-        say("on a drained node", output("echo started"), run_in(guest, "echo alive"))
+        report("on a drained node", output("echo started"), run_in(guest, "echo alive"))
     finally:
         api.update_node(node["ID"], api.inspect_node(node["ID"])["Version"]["Index"], node["Spec"])
 
@@ -68,7 +68,7 @@ def tasks():
     state, slot, node, container = subprocess.check_output(
         ["docker", "inspect", "-f", form, task["ID"][:12]], text=True
     ).split()
-    say("docker inspect TASK", state, slot, node == task["NodeID"], run_in(container, "echo reached"))
+    report("docker inspect TASK", state, slot, node == task["NodeID"], run_in(container, "echo reached"))
     api.remove_service(service)
     until(lambda: not api.containers(all=True, filters={"label": "com.docker.swarm.service.name=inspected"}))
 
@@ -82,35 +82,35 @@ def owners():
     for user in ("", "500:600"):
         one = started(User=user, host={"GroupAdd": ["777"]})
         for flag in ("0", "1"):
-            ask("PUT", f"/containers/{one}/archive", data=data.getvalue(), path="/", copyUIDGID=flag)
-            say(f"user {user!r}, copyUIDGID={flag}", run_in(one, "stat -c %u:%g /f"))
-    say("exec keeps added groups", run_in(one, "id -G", user="5:5"))
-    say("an empty archive", ask("PUT", f"/containers/{one}/archive", data=b"", path="/").status_code)
+            request("PUT", f"/containers/{one}/archive", data=data.getvalue(), path="/", copyUIDGID=flag)
+            report(f"user {user!r}, copyUIDGID={flag}", run_in(one, "stat -c %u:%g /f"))
+    report("exec keeps added groups", run_in(one, "id -G", user="5:5"))
+    report("an empty archive", request("PUT", f"/containers/{one}/archive", data=b"", path="/").status_code)
     with tarfile.open(fileobj=io.BytesIO(b"".join(api.get_archive(one, "/")[0]))) as tar:
-        say("names below the root", [name for name in tar.getnames() if name in ("", "/", "f", "/f")])
+        report("names below the root", [name for name in tar.getnames() if name in ("", "/", "f", "/f")])
     subprocess.run(["docker", "cp", "-q", f"{one}:/", "root"], check=True)
-    say("the root is copied", Path("root/f").exists(), Path("root/bin/busybox").exists())
+    report("the root is copied", Path("root/f").exists(), Path("root/bin/busybox").exists())
 
 
 def volumes_and_networks():
     first = started(["touch", "/test/foo"], Volumes={"/test": {}})
     api.wait(first)
-    say("inherited", output("ls /test", Volumes={"/test": {}}, host={"VolumesFrom": [first]}))
+    report("inherited", output("ls /test", Volumes={"/test": {}}, host={"VolumesFrom": [first]}))
 
     (Path(api.create_volume("fresh")["Mountpoint"]) / "seed").write_text("filled before the first start")
-    say(
+    report(
         "in df",
-        "fresh" in [each["Name"] for each in ask("GET", "/system/df", type="volume").json()["Volumes"]],
+        "fresh" in [each["Name"] for each in request("GET", "/system/df", type="volume").json()["Volumes"]],
     )
     user = started(["cat", "/v/seed"], host={"Binds": ["fresh:/v"]})
     api.wait(user)
-    say("its content", api.logs(user))
+    report("its content", api.logs(user))
     api.remove_container(user)
     api.remove_volume("fresh")
 
     api.create_network("asked", ipam=types.IPAMConfig(pool_configs=[types.IPAMPool("10.77.8.0/24")]))
     network = api.inspect_network("asked")
-    say("as asked for", network["IPAM"]["Config"], of(network, "Options"))
+    report("as asked for", network["IPAM"]["Config"], of(network, "Options"))
     api.remove_network("asked")
 
 
@@ -118,27 +118,27 @@ def events():
     one = ready(STUBBORN, StopSignal="SIGTERM")
     with events_of(one) as stream, ThreadPoolExecutor() as pool:
         api.exec_start(api.exec_create(one, ["sh", "-c", "exit 3"]), detach=True)
-        say(
+        report(
             "detached exec",
             next(code for _ in range(9) if (code := next_event(stream, "exec_die")["exitCode"]) > "1"),
         )
-        stopping = pool.submit(ask, "POST", f"/containers/{one}/stop", t=100)
-        say("signalled", next_event(stream, "kill")["signal"], shown(one)["State"]["Running"])
+        stopping = pool.submit(request, "POST", f"/containers/{one}/stop", t=100)
+        report("signalled", next_event(stream, "kill")["signal"], inspect(one)["State"]["Running"])
         api.kill(one)
-        say("stopped", stopping.result().status_code, next_event(stream, "die")["exitCode"])
+        report("stopped", stopping.result().status_code, next_event(stream, "die")["exitCode"])
 
-    two = ready(POLITE)
+    two = ready(EXITS_ON_TERM)
     url = f"{api.base_url}/v1.51/containers/{two}/wait"
     with events_of(two) as stream, api.post(url, stream=True, timeout=120) as waiting:
         api.restart(two, timeout=100)
-        say("wait across a restart", waiting.json()["StatusCode"], next_event(stream, "die")["exitCode"])
+        report("wait across a restart", waiting.json()["StatusCode"], next_event(stream, "die")["exitCode"])
 
     subprocess.run(["docker", "run", "--name", "brief", "busybox", "true"], check=True)
     until_now = str(int(time.time()) + 1)
     wanted = json.dumps({"container": ["brief"], "event": ["create", "attach", "start"]})
     for since in ({"since": "0"}, {}):
-        lines = ask("GET", "/events", until=until_now, filters=wanted, **since).text.splitlines()
-        say(f"past events {since}", [json.loads(line)["Action"] for line in lines])
+        lines = request("GET", "/events", until=until_now, filters=wanted, **since).text.splitlines()
+        report(f"past events {since}", [json.loads(line)["Action"] for line in lines])
 
 
 def images():
@@ -146,8 +146,8 @@ def images():
     for name, changes in (("a", None), ("b", None), ("c", "ONBUILD RUN true")):
         api.wait(one := started(["touch", f"/{name}"], Image=chain[-1]))
         chain.append(api.commit(one, changes=changes)["Id"])
-    say("commits of unnamed images", output("ls /a /b /c", Image=chain[-1]))
-    say("a trigger", api.inspect_image(chain[-1])["Config"]["OnBuild"])
+    report("commits of unnamed images", output("ls /a /b /c", Image=chain[-1]))
+    report("a trigger", api.inspect_image(chain[-1])["Config"]["OnBuild"])
     for container in api.containers(all=True):
         api.remove_container(container, force=True)
     api.remove_image(chain[-1])
@@ -162,44 +162,46 @@ def images():
         blobs = [
             f"blobs/{each['digest'].replace(':', '/')}" for each in (manifest["config"], *manifest["layers"])
         ]
-        say("saved", read("oci-layout"), entry["mediaType"], entry["annotations"], legacy["RepoTags"])
-        say(
+        report("saved", read("oci-layout"), entry["mediaType"], entry["annotations"], legacy["RepoTags"])
+        report(
             "both indexes agree",
             blobs == [legacy["Config"], *legacy["Layers"]],
             manifest["layers"][0]["mediaType"],
         )
 
-    say("tag sha256:x", ask("POST", "/images/busybox/tag", repo="sha256", tag="x").ok)
-    say(
+    report("tag sha256:x", request("POST", "/images/busybox/tag", repo="sha256", tag="x").ok)
+    report(
         "import of nothing",
-        "error" not in ask("POST", "/images/create", data=b"", fromSrc="-", repo="nothing").text,
+        "error" not in request("POST", "/images/create", data=b"", fromSrc="-", repo="nothing").text,
     )
     api.remove_image("nothing")
     for version in ("1.43", "1.44"):
         listed, one = (
-            ask("GET", path, version=version).json() for path in ("/images/json", "/images/busybox/json")
+            request("GET", path, version=version).json() for path in ("/images/json", "/images/busybox/json")
         )
-        say(f"VirtualSize in {version}", "VirtualSize" in listed[0], "VirtualSize" in one)
-    say("the earlier until holds", api.images(filters={"until": ["1000", str(int(time.time()) + 100)]}))
+        report(f"VirtualSize in {version}", "VirtualSize" in listed[0], "VirtualSize" in one)
+    report("the earlier until holds", api.images(filters={"until": ["1000", str(int(time.time()) + 100)]}))
 
 
 def small_ones():
     one = started(WorkingDir="/tmp/", Tty=True, host={"Annotations": {"a": "b"}})
-    say("WorkingDir", shown(one)["Config"]["WorkingDir"])
-    say("annotations", api.containers(filters={"id": one})[0]["HostConfig"]["Annotations"])
-    say("SIG42", ask("POST", f"/containers/{one}/kill", signal="SIG42").status_code)
-    stats = ask("GET", f"/containers/{one}/stats", stream="0", **{"one-shot": "1"}).json()
-    say("one-shot stats", stats["precpu_stats"].get("online_cpus", 0))
+    report("WorkingDir", inspect(one)["Config"]["WorkingDir"])
+    report("annotations", api.containers(filters={"id": one})[0]["HostConfig"]["Annotations"])
+    report("SIG42", request("POST", f"/containers/{one}/kill", signal="SIG42").status_code)
+    stats = request("GET", f"/containers/{one}/stats", stream="0", **{"one-shot": "1"}).json()
+    report("one-shot stats", stats["precpu_stats"].get("online_cpus", 0))
     with events_of(one) as stream:
         api.resize(one, 20, 30)
-        say("resized", of(next_event(stream, "resize"), "height width"))
+        report("resized", of(next_event(stream, "resize"), "height width"))
     waiting = api.exec_create(one, "sh", tty=True)["Id"]
     api.kill(one)
-    say("resizing a dead container's exec", ask("POST", f"/exec/{waiting}/resize", h=1, w=1).ok)
-    say("an empty command", asked_for([""]).status_code)
+    report("resizing a dead container's exec", request("POST", f"/exec/{waiting}/resize", h=1, w=1).ok)
+    report("an empty command", request_create([""]).status_code)
     odd = started(Healthcheck={"Test": ["ODD", "true"]})
-    say("an unknown health test", shown(odd)["Config"]["Healthcheck"], shown(odd)["State"].get("Health"))
-    say("writable-cgroups=1", output("echo started", host={"SecurityOpt": ["writable-cgroups=1"]}))
+    report(
+        "an unknown health test", inspect(odd)["Config"]["Healthcheck"], inspect(odd)["State"].get("Health")
+    )
+    report("writable-cgroups=1", output("echo started", host={"SecurityOpt": ["writable-cgroups=1"]}))
 
 
 if __name__ == "__main__":

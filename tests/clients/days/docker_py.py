@@ -18,16 +18,16 @@ api = client.api
 IDLE = ["sleep", "600"]
 
 
-def say(what, *values):
+def report(what, *values):
     print(f"{what}:", *(json.dumps(value, sort_keys=True, default=repr) for value in values))
 
 
 def refused(what, call, *arguments, **options):
     try:
         call(*arguments, **options)
-        say(what, "done")
+        report(what, "done")
     except APIError as error:
-        say(what, type(error).__name__, error.status_code)
+        report(what, type(error).__name__, error.status_code)
 
 
 def fails(what, call, *arguments, **options):
@@ -35,9 +35,9 @@ def fails(what, call, *arguments, **options):
     libnetwork."""
     try:
         call(*arguments, **options)
-        say(what, "done")
+        report(what, "done")
     except APIError:
-        say(what, "refused")
+        report(what, "refused")
 
 
 def of(struct, names):
@@ -69,17 +69,17 @@ def idle(**options):
 
 def one_offs():
     run = client.containers.run
-    say("output", run("busybox", "echo hello", remove=True))
-    say("streamed", b"".join(run("busybox", ["sh", "-c", "echo a; echo b"], stream=True)))
-    say("groups", run("busybox", "id -G", user="5:6", group_add=[1000, "1001"]))
-    say("no network", run("busybox", "grep -c : /proc/net/dev", network_disabled=True))
-    say("braces", run("busybox", ["sh", "-c", "echo $A"], environment={"A": "{{range .}}{{.Task.ID}}"}))
-    say("a long name", run("busybox", "echo named", name="runner-" * 15))
-    say("no log", run("busybox", "echo hello", log_config={"type": "none"}))
+    report("output", run("busybox", "echo hello", remove=True))
+    report("streamed", b"".join(run("busybox", ["sh", "-c", "echo a; echo b"], stream=True)))
+    report("groups", run("busybox", "id -G", user="5:6", group_add=[1000, "1001"]))
+    report("no network", run("busybox", "grep -c : /proc/net/dev", network_disabled=True))
+    report("braces", run("busybox", ["sh", "-c", "echo $A"], environment={"A": "{{range .}}{{.Task.ID}}"}))
+    report("a long name", run("busybox", "echo named", name="runner-" * 15))
+    report("no log", run("busybox", "echo hello", log_config={"type": "none"}))
     try:
         run("busybox", ["sh", "-c", "echo why >&2; exit 3"])
     except ContainerError as error:
-        say("failed", error.exit_status, error.stderr)
+        report("failed", error.exit_status, error.stderr)
     refused("no such program", run, "busybox", "nosuch")
     refused("no such user", run, "busybox", "true", user="nosuch")
     refused("no such image", client.containers.create, "nosuch", "true")
@@ -119,48 +119,48 @@ def settings():
         "PortBindings PublishAllPorts": {"ports": {"80/tcp": [("127.0.0.1",), None], "53/udp": None}},
         "Tmpfs": {"tmpfs": {"/u": ""}},
     }.items():
-        say("asked", of(client.containers.create("busybox", "true", **options).attrs["HostConfig"], names))
+        report("asked", of(client.containers.create("busybox", "true", **options).attrs["HostConfig"], names))
     made = client.containers.create("busybox", "a b", entrypoint="echo", labels=["x"], domainname="d.test")
-    say("config", of(made.attrs["Config"], "Cmd Entrypoint Labels Domainname AttachStdout Volumes User"))
-    say("created", of(made.attrs, "Path Args RestartCount Mounts Platform ExecIDs"), made.attrs["State"])
+    report("config", of(made.attrs["Config"], "Cmd Entrypoint Labels Domainname AttachStdout Volumes User"))
+    report("created", of(made.attrs, "Path Args RestartCount Mounts Platform ExecIDs"), made.attrs["State"])
 
 
 def a_life():
     one = idle(name="one", labels={"day": "py"}, ports={"80/tcp": ("127.0.0.1",)})
     refused("the same name", idle, name="one")
     listed = api.containers(filters={"label": "day=py"}, size=True)[0]
-    say("listed", of(listed, "Names Image Command State Labels"), "SizeRootFs" in listed)
-    say("port", [each["HostIp"] for each in api.port("one", 80)])
-    say("top", one.top()["Titles"], one.top(ps_args="waux")["Titles"], one.top()["Processes"][0][-1])
-    say(
+    report("listed", of(listed, "Names Image Command State Labels"), "SizeRootFs" in listed)
+    report("port", [each["HostIp"] for each in api.port("one", 80)])
+    report("top", one.top()["Titles"], one.top(ps_args="waux")["Titles"], one.top()["Processes"][0][-1])
+    report(
         "figures",
         sorted({"cpu_stats", "memory_stats", "networks", "blkio_stats"} & set(one.stats(stream=False))),
     )
-    say(
+    report(
         "exec",
         one.exec_run(["sh", "-c", "echo $A; pwd >&2"], environment={"A": "1"}, workdir="/bin", demux=True),
     )
-    say("exec on a terminal", one.exec_run("echo hi", tty=True, demux=True))
+    report("exec on a terminal", one.exec_run("echo hi", tty=True, demux=True))
     for stream in ("stdout", "stderr"):
-        say(f"exec without {stream}", one.exec_run("sh -c 'echo out; echo err >&2'", **{stream: False}))
+        report(f"exec without {stream}", one.exec_run("sh -c 'echo out; echo err >&2'", **{stream: False}))
     lost = one.exec_run("true", workdir="relative")
-    say(
+    report(
         "exec that its node refuses",
         lost.exit_code > 125,
         lost.output.endswith(b"\r\n"),
         b"HTTP" in lost.output,
     )
-    say("exec of nothing", one.exec_run("nosuch").exit_code)
+    report("exec of nothing", one.exec_run("nosuch").exit_code)
     waiting = api.exec_create("one", "true", user="7")
-    say("exec before its start", of(api.exec_inspect(waiting), "Running ExitCode ProcessConfig"))
+    report("exec before its start", of(api.exec_inspect(waiting), "Running ExitCode ProcessConfig"))
     one.put_archive("/bin", archive({"given/file": b"text"}))
     one.put_archive("/bin", archive({"yes": b"mine"}))
-    say("file in the place of a link", one.exec_run("cat /bin/yes"))
-    say("file", of(one.get_archive("/bin/given/file")[1], "name size mode linkTarget"))
-    say("changes", sorted((each["Path"], each["Kind"]) for each in one.diff()))
+    report("file in the place of a link", one.exec_run("cat /bin/yes"))
+    report("file", of(one.get_archive("/bin/given/file")[1], "name size mode linkTarget"))
+    report("changes", sorted((each["Path"], each["Kind"]) for each in one.diff()))
     one.exec_run("mkdir -p /bin/given/folder/full")
     one.put_archive("/bin/given", archive({"folder": b"a file now"}))
-    say("file in the place of a directory", one.exec_run("cat /bin/given/folder"))
+    report("file in the place of a directory", one.exec_run("cat /bin/given/folder"))
     refused("squashed", lambda: list(api.build(fileobj=io.BytesIO(b"FROM busybox"), squash=True)))
     refused("no such file", one.get_archive, "/nosuch")
     refused("into a file", one.put_archive, "/bin/given/file", archive({"x": b""}))
@@ -175,42 +175,42 @@ def a_life():
     one.update(mem_limit="64m", memswap_limit="128m", restart_policy={"Name": "always"})
     one.restart(timeout=0)
     one.reload()
-    say("changed", one.name, one.status, of(one.attrs["HostConfig"], "Memory MemorySwap RestartPolicy"))
+    report("changed", one.name, one.status, of(one.attrs["HostConfig"], "Memory MemorySwap RestartPolicy"))
     one.kill()
-    say("killed", one.wait()["StatusCode"], api.inspect_container("two")["State"]["Status"])
+    report("killed", one.wait()["StatusCode"], api.inspect_container("two")["State"]["Status"])
     for call in (one.kill, one.stop, one.top, one.pause):
         refused(f"{call.__name__} of what has ended", call)
-    say("pruned", client.containers.prune({"label": "day=py"})["ContainersDeleted"] == [one.id])
+    report("pruned", client.containers.prune({"label": "day=py"})["ContainersDeleted"] == [one.id])
 
 
 def logs():
     one = client.containers.run("busybox", ["sh", "-c", "echo a; echo b; printf c"], detach=True)
     one.wait()
-    say("logs", one.logs(), one.logs(tail=1), one.logs(tail=0), one.logs(until=1), one.logs(stdout=False))
+    report("logs", one.logs(), one.logs(tail=1), one.logs(tail=0), one.logs(until=1), one.logs(stdout=False))
     refused("no stream", one.logs, stdout=False, stderr=False)
     one.start()
     one.wait()
-    say("of two runs", one.logs())
+    report("of two runs", one.logs())
     unended = client.containers.run(
         "busybox", ["sh", "-c", "printf c; sleep 1; echo e >&2; sleep 1"], detach=True
     )
-    say("followed", sorted(unended.logs(stream=True, follow=True)))
+    report("followed", sorted(unended.logs(stream=True, follow=True)))
     check = {"test": "echo bad; false", "interval": 10**8, "retries": 2}
     sick = idle(healthcheck=check)
     until(lambda: sick.reload() or sick.health == "unhealthy")
-    say("health", sick.status, of(sick.attrs["State"]["Health"]["Log"][-1], "ExitCode Output"))
+    report("health", sick.status, of(sick.attrs["State"]["Health"]["Log"][-1], "ExitCode Output"))
 
 
 def networks():
     pool = types.IPAMPool("10.79.0.0/16", "10.79.5.0/24", "10.79.5.254", {"a": "10.79.1.5"})
     own = client.networks.create("own", ipam=types.IPAMConfig(pool_configs=[pool]), labels={"day": "py"})
-    say(
+    report(
         "network", of(own.attrs, "Driver Scope IPAM Internal Attachable Ingress Labels Containers EnableIPv6")
     )
     refused("the same name", client.networks.create, "own")
     fails("one of docker's names", client.networks.create, "host")
     refused("one of docker's removed", api.remove_network, "bridge")
-    say(
+    report(
         "docker's",
         sorted(each.name for each in client.networks.list(filters={"type": "builtin", "scope": "local"})),
     )
@@ -218,20 +218,22 @@ def networks():
     own.connect(one, aliases=["other"], ipv4_address="10.79.0.9", driver_opt={"a": "b"})
     refused("connected twice", own.connect, one)
     ends = api.inspect_container("member")["NetworkSettings"]["Networks"]
-    say("ends", sorted(ends), of(ends["own"], "IPAddress IPPrefixLen Gateway IPAMConfig DriverOpts Aliases"))
-    say(
+    report(
+        "ends", sorted(ends), of(ends["own"], "IPAddress IPPrefixLen Gateway IPAMConfig DriverOpts Aliases")
+    )
+    report(
         "members",
         [of(each, "Name IPv4Address") for each in api.inspect_network("own")["Containers"].values()],
     )
     refused("removed while in use", own.remove)
     own.disconnect(one)
     fails("disconnected twice", own.disconnect, one)
-    say("pruned", client.networks.prune({"label": "day=py"}))
+    report("pruned", client.networks.prune({"label": "day=py"}))
 
 
 def volumes():
     data = client.volumes.create("data", labels={"day": "py"})
-    say(
+    report(
         "volume",
         of(data.attrs, "Name Driver Scope Labels Options"),
         client.volumes.create("data").attrs["Labels"],
@@ -239,13 +241,17 @@ def volumes():
     Path("folder").mkdir()
     one = idle(volumes=["data:/data", f"{Path.cwd()}/folder:/in:ro"], name="holder")
     mounts = sorted(one.attrs["Mounts"], key=lambda each: each["Destination"])
-    say("mounts", [of(each, "Type Name Destination Mode RW Propagation") for each in mounts])
+    report("mounts", [of(each, "Type Name Destination Mode RW Propagation") for each in mounts])
     one.exec_run("touch /data/written")
-    say("of another", client.containers.run("busybox", "ls /data", volumes_from=["holder:ro"], remove=True))
+    report(
+        "of another", client.containers.run("busybox", "ls /data", volumes_from=["holder:ro"], remove=True)
+    )
     refused("removed while in use", data.remove, force=True)
-    say("dangling", [each.name for each in client.volumes.list(filters={"dangling": True, "name": "data"})])
+    report(
+        "dangling", [each.name for each in client.volumes.list(filters={"dangling": True, "name": "data"})]
+    )
     one.remove(force=True, v=True)
-    say("pruned", client.volumes.prune({"label": "day=py", "all": True})["VolumesDeleted"])
+    report("pruned", client.volumes.prune({"label": "day=py", "all": True})["VolumesDeleted"])
     refused("removed twice", data.remove)
     refused("removed twice by force", data.remove, force=True)
 
@@ -256,32 +262,32 @@ def images():
 
     text = "FROM busybox\nARG A\nENV B=$A\nRUN touch /made\n"
     made, _ = build(text, tag="py:1", buildargs={"A": "1"}, labels={"day": "py"})
-    say("image", made.tags, made.labels, "B=1" in made.attrs["Config"]["Env"], made.history()[0]["Tags"])
+    report("image", made.tags, made.labels, "B=1" in made.attrs["Config"]["Env"], made.history()[0]["Tags"])
     again, lines = build(text, buildargs={"A": "1"}, labels={"day": "py"})
-    say("again", again.id == made.id, any("Using cache" in line.get("stream", "") for line in lines))
+    report("again", again.id == made.id, any("Using cache" in line.get("stream", "") for line in lines))
     try:
         build("FROM busybox\nRUN exit 4\n")
     except BuildError as error:
-        say("failed", error.msg)
+        report("failed", error.msg)
     held, _ = build("FROM busybox\nENV HELD=1\n", tag="held")
     holder = client.containers.run("held", IDLE, detach=True)
-    say("removed by force", api.remove_image("held", force=True), client.images.get(held.id).tags)
+    report("removed by force", api.remove_image("held", force=True), client.images.get(held.id).tags)
     holder.restart(timeout=0)
     made.tag("py", "2")
     refused("a bad name", made.tag, "UPPER")
     refused("removed by id with two names", api.remove_image, made.id)
-    say("untagged", api.remove_image("py:2"))
+    report("untagged", api.remove_image("py:2"))
     saved = b"".join(made.save(named=True))
     api.remove_image("py:1")
-    say("loaded", [(each.tags, each.id == made.id) for each in client.images.load(saved)])
+    report("loaded", [(each.tags, each.id == made.id) for each in client.images.load(saved)])
     one = client.containers.create("py:1", "true")
     refused("removed while in use", api.remove_image, "py:1")
     kept = one.commit("py", "3", message="why", author="who", changes="USER 5", conf={"Cmd": ["echo"]})
-    say("committed", of(kept.attrs, "Author Comment"), of(kept.attrs["Config"], "User Cmd"))
-    say("its parent", kept.attrs["Parent"] == made.id)
+    report("committed", of(kept.attrs, "Author Comment"), of(kept.attrs["Config"], "User Cmd"))
+    report("its parent", kept.attrs["Parent"] == made.id)
     api.import_image_from_data(archive({"x": b"1"}), "py", "4", changes=['CMD ["x"]'])
-    say("imported", api.inspect_image("py:4")["Config"]["Cmd"])
-    say("listed", sorted(tag for each in client.images.list("py") for tag in each.tags))
+    report("imported", api.inspect_image("py:4")["Config"]["Cmd"])
+    report("listed", sorted(tag for each in client.images.list("py") for tag in each.tags))
     one.remove()
     for tag in "431":
         api.remove_image(f"py:{tag}")
@@ -289,55 +295,55 @@ def images():
 
 def corners():
     """Edge cases, mostly objects that must remain when another is removed."""
-    said = client.containers.run("busybox", "sh -c 'sleep 0.3; seq 50000'", remove=True)
-    say("lines that are read after the removal", said.count(b"\n"))
-    say("a bind without a source", client.containers.run("busybox", "ls -d /d", volumes=["/d"]))
+    output = client.containers.run("busybox", "sh -c 'sleep 0.3; seq 50000'", remove=True)
+    report("lines that are read after the removal", output.count(b"\n"))
+    report("a bind without a source", client.containers.run("busybox", "ls -d /d", volumes=["/d"]))
     store = client.containers.get(api.create_container("busybox", "true", name="store", volumes=["/d"]))
     fill = client.containers.run("busybox", "sh -c 'echo kept >/d/f'", volumes_from=["store"], detach=True)
     fill.wait()
     fill.remove(v=True)
     name = store.attrs["Mounts"][0]["Name"]
     api.prune_volumes()
-    say(
+    report(
         "data of a container that never ran",
         client.containers.run("busybox", "cat /d/f", volumes_from=["store"]),
     )
     for wanted in ({"dangling": True}, {"dangling": False}, {"driver": "local"}, {"name": f"^{name}$"}):
-        say(
+        report(
             f"its volume by {next(iter(wanted))}",
             name in [each.name for each in client.volumes.list(filters=wanted)],
         )
     refused("a container removed as a service", api.remove_service, "store")
     secret = client.secrets.create(name="password", data=b"x")
-    say("secrets by name", [len(api.secrets(filters={"name": part})) for part in ("pass", "word")])
+    report("secrets by name", [len(api.secrets(filters={"name": part})) for part in ("pass", "word")])
     secret.remove()
 
     check = {"test": ["CMD", "true"], "interval": 7 * 10**9, "retries": 2}
     options = {"environment": ["A=1"], "labels": {"a": "b"}, "stop_signal": "SIGINT", "healthcheck": check}
     full = api.create_container("busybox", IDLE, ports=[81], volumes=["/v"], **options)["Id"]
     api.start(full)
-    say("size", "SizeRw" in api.get(api._url(f"/containers/{full}/json?size=1")).json())
+    report("size", "SizeRw" in api.get(api._url(f"/containers/{full}/json?size=1")).json())
     twice = api.exec_create(full, "true")
     api.exec_start(twice)
     refused("exec started again", api.exec_start, twice)
     made = api.commit(full, conf={"Env": ["B=2"], "Labels": {"c": "d"}, "ExposedPorts": {"9/tcp": {}}})["Id"]
     config = api.inspect_image(made[7:15])["Config"]
-    say("committed", of(config, "ExposedPorts Volumes StopSignal Healthcheck"))
-    say("merged", {"A=1", "B=2"} <= {*config["Env"]}, {"a", "c"} <= {*config["Labels"]})
+    report("committed", of(config, "ExposedPorts Volumes StopSignal Healthcheck"))
+    report("merged", {"A=1", "B=2"} <= {*config["Env"]}, {"a", "c"} <= {*config["Labels"]})
     api.prune_builds()
     refused("an image without a name after the builder's prune", api.inspect_image, made)
     api.tag(made, "several", "1")
     api.tag(made, "several:old", "2")
     with tarfile.open(fileobj=io.BytesIO(b"".join(api.get_image("several")))) as saved:
         tags = [tag for each in json.load(saved.extractfile("manifest.json")) for tag in each["RepoTags"]]
-    say("a repository saved", sorted(tag.rpartition("/")[2] for tag in tags))
+    report("a repository saved", sorted(tag.rpartition("/")[2] for tag in tags))
     api.remove_image(made, force=True)
 
 
 def services():
     secret = client.secrets.create(name="word", data="magic", labels={"day": "py"})
     config = client.configs.create(name="text", data="{{.Service.Name}}", templating={"name": "golang"})
-    say("specs", api.inspect_secret("word")["Spec"], api.inspect_config("text")["Spec"])
+    report("specs", api.inspect_secret("word")["Spec"], api.inspect_config("text")["Spec"])
     refused("the same name", client.secrets.create, name="word", data="x")
     one = client.services.create(
         "busybox",
@@ -353,13 +359,13 @@ def services():
         stop_grace_period=1,
     )
     spec = api.inspect_service("py")["Spec"]
-    say("container", of(spec["TaskTemplate"].pop("ContainerSpec"), "Command Configs Hosts Image Secrets"))
-    say("task", spec["TaskTemplate"])
-    say("service", of(spec, "Labels Mode UpdateConfig RollbackConfig"))
-    say(
+    report("container", of(spec["TaskTemplate"].pop("ContainerSpec"), "Command Configs Hosts Image Secrets"))
+    report("task", spec["TaskTemplate"])
+    report("service", of(spec, "Labels Mode UpdateConfig RollbackConfig"))
+    report(
         "defaults", of(api.inspect_service("py", insert_defaults=True)["Spec"], "UpdateConfig RollbackConfig")
     )
-    say("log", until(lambda: b"".join(one.logs(stdout=True))))
+    report("log", until(lambda: b"".join(one.logs(stdout=True))))
     fails("a secret in use", secret.remove)
     refused("the same name", client.services.create, "busybox", name="py")
     fails("an old version", api.update_service, "py", 1, labels={"a": "b"}, fetch_current_spec=True)
@@ -368,8 +374,8 @@ def services():
     fails("another mode", one.update, mode=types.ServiceMode("global"))
     one.scale(2)
     until(lambda: [each["Status"]["State"] for each in one.tasks()].count("running") == 2)
-    say("status", api.services(filters={"name": "py"}, status=True)[0]["ServiceStatus"]["DesiredTasks"])
-    say("slots", sorted({each["Slot"] for each in one.tasks()}))
+    report("status", api.services(filters={"name": "py"}, status=True)[0]["ServiceStatus"]["DesiredTasks"])
+    report("slots", sorted({each["Slot"] for each in one.tasks()}))
     for each in (one, secret, config):
         each.remove()
     until(lambda: not api.containers(all=True, filters={"name": "py."}))
