@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the clients that days/ plays: `python` (Testcontainers, Ansible with community.docker) or `node` (dockerode,
+# Installs the clients for sessions/: `python` (Testcontainers, Ansible with community.docker) or `node` (dockerode,
 # Testcontainers), below build/clients. Does nothing when they are there.
 # usage: install.sh python|node
 set -euo pipefail

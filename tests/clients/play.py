@@ -77,7 +77,7 @@ def play(session: str, engine: Engine, directory: Path, *, seconds: float = 280)
     program, *arguments = command
     (directory / "work").mkdir()
     done = subprocess.run(
-        [*engine.inside, program, HERE / "days" / arguments[0], *arguments[1:]],
+        [*engine.inside, program, HERE / "sessions" / arguments[0], *arguments[1:]],
         cwd=directory / "work",
         env=environment(engine, directory),
         stdin=subprocess.DEVNULL,
@@ -132,7 +132,7 @@ def load_images(engine: Engine, directory: Path, *, reapers: bool) -> None:
             client.images.build(path=str(busybox_context(directory)), tag="busybox", rm=True)
         if reapers and not client.images.list(RYUK[0]):
             context = directory / "ryuk"
-            shutil.copytree(HERE / "days" / "ryuk", context)
+            shutil.copytree(HERE / "sessions" / "ryuk", context)
             libraries = ("/lib/x86_64-linux-gnu/libc.so.6", "/lib64/ld-linux-x86-64.so.2")
             for file in (oracle("docker"), *libraries):
                 shutil.copy(file, context)

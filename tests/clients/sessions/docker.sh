@@ -3,7 +3,7 @@
 # printed with its answer, so that two engines can be compared.
 # Wants DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
 set -u
-source "$(dirname "$0")/said.sh"
+source "$(dirname "$0")/cli_functions.sh"
 
 part "Images"
 mkdir -p app/skipped

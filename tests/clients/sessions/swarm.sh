@@ -2,7 +2,7 @@
 # A day with docker's command line on a swarm: secrets, configs, services that are scaled, updated and taken back, a stack.
 # Wants DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
 set -u
-source "$(dirname "$0")/said.sh"
+source "$(dirname "$0")/cli_functions.sh"
 
 mkdir app && echo "hello from the image" > app/index.html && echo seen > page
 printf 'FROM busybox\nCOPY index.html /site/greeting\nCMD ["httpd", "-f", "-h", "/site"]\n' > app/Dockerfile

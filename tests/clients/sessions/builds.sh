@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A day of `docker build` with buildx: Dockerfiles as people write them today, and what is in their images.
 # Wants DOCKER_HOST, the image `busybox` in the engine and an empty working folder.
-. "$(dirname "$0")/said.sh"
+. "$(dirname "$0")/cli_functions.sh"
 umask 022
 
 built() { # TITLE [OPTION...]: builds the Dockerfile on standard input in ./context, and shows the image's /out
