@@ -15,10 +15,12 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import AsyncGenerator, Callable, Generator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
+
+import pytest
 
 from node_agent.interfaces import Paths
 from node_agent.network import link_messages, namespaces, netlink, route_messages
@@ -159,6 +161,28 @@ class Lab:
 
     def on_close(self, closer: Callable[[], None]) -> None:
         self._closers.append(closer)
+
+
+@contextlib.asynccontextmanager
+async def open_lab(machines: int) -> AsyncGenerator[Lab]:
+    """Run a lab for the duration of the block."""
+    lab = Lab(machines)
+    try:
+        await lab.open()
+        yield lab
+    finally:
+        lab.close()
+
+
+def lab_fixture(machines: int) -> object:
+    """Return a fixture that gives each test a new lab. A module declares it with `lab = lab_fixture(2)`."""
+
+    @pytest.fixture
+    async def lab() -> AsyncGenerator[Lab]:
+        async with open_lab(machines) as opened:
+            yield opened
+
+    return lab
 
 
 def _switch_socket() -> netlink.Socket:

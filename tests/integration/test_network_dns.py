@@ -7,26 +7,25 @@ import socket
 import struct
 import threading
 import time
-from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 
 import dnslib
 import pytest
 
 from node_agent.network import netlink, route_messages
-from tests.integration.network_lab import OUTSIDE, Lab, Machine, Net, by_id, tables, task
+from tests.integration.network_lab import (
+    OUTSIDE,
+    Lab,
+    Machine,
+    Net,
+    by_id,
+    lab_fixture,
+    tables,
+    task,
+)
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab()
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=1)
 
 
 class Upstream:

@@ -16,7 +16,18 @@ from node_agent.network import link_messages, namespaces, netlink
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TunnelEnd
 from pyswarm.specs import Driver
-from tests.integration.network_lab import Lab, Machine, Net, by_id, echo, tables, task, tcp, until
+from tests.integration.network_lab import (
+    Lab,
+    Machine,
+    Net,
+    by_id,
+    echo,
+    open_lab,
+    tables,
+    task,
+    tcp,
+    until,
+)
 
 pytestmark = pytest.mark.root
 
@@ -26,12 +37,8 @@ ENCRYPTED = Driver(name="overlay", options={"encrypted": ""})
 @pytest.fixture
 async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
     monkeypatch.setenv("REPAIR_INTERVAL", "3600")
-    lab = Lab(3)
-    try:
-        await lab.open()
+    async with open_lab(machines=3) as lab:
         yield lab
-    finally:
-        lab.close()
 
 
 async def _tunnel_ends(machines: Sequence[Machine]) -> tuple[TunnelEnd, ...]:

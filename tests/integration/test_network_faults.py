@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import os
 import random
-from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -27,6 +26,7 @@ from tests.integration.network_lab import (
     by_id,
     echo,
     ingress_port,
+    lab_fixture,
     tables,
     task,
     tcp,
@@ -35,16 +35,7 @@ from tests.integration.network_lab import (
 from tests.integration.test_network_dns import Upstream
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(2)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=2)
 
 
 def _nft(text: str) -> str:

@@ -19,6 +19,7 @@ from tests.integration.network_lab import (
     by_id,
     echo,
     ingress_port,
+    open_lab,
     tables,
     task,
     tcp,
@@ -33,12 +34,8 @@ _UFW = "table ip filter { chain FORWARD { type filter hook forward priority 0; p
 @pytest.fixture
 async def lab(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
     monkeypatch.setenv("REPAIR_INTERVAL", "3600")
-    lab = Lab(1)
-    try:
-        await lab.open()
+    async with open_lab(machines=1) as lab:
         yield lab
-    finally:
-        lab.close()
 
 
 async def test_published_ports_come_back_after_a_firewall_reload(lab: Lab) -> None:
@@ -100,9 +97,7 @@ async def test_networks_and_running_tasks_follow_the_links_mtu(lab: Lab) -> None
 
 
 async def test_the_probe_measures_the_mtu_of_a_narrow_path() -> None:
-    lab = Lab(2)
-    try:
-        await lab.open()
+    async with open_lab(machines=2) as lab:
         one, two = lab.machines
         with closing(namespaces.run_in(lab.switch, netlink.Socket)) as switch:
             (port,) = (link for link in switch.links() if link.name == two.name)
@@ -111,5 +106,3 @@ async def test_the_probe_measures_the_mtu_of_a_narrow_path() -> None:
             one.call("probe", 1, [Peer(2, two.addr)], 4.0), two.call("probe", 2, [Peer(1, one.addr)], 4.0)
         )
         assert (seen[2].large, seen[2].mtu) == (False, 1280)
-    finally:
-        lab.close()

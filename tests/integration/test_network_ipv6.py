@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import socket
 import threading
-from collections.abc import AsyncIterator, Generator
+from collections.abc import Generator
 
 import dnslib
 import pytest
@@ -18,6 +18,7 @@ from tests.integration.network_lab import (
     by_id,
     echo,
     ingress_port,
+    lab_fixture,
     tables,
     task,
     tcp,
@@ -25,16 +26,7 @@ from tests.integration.network_lab import (
 )
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(2)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=2)
 
 
 @contextlib.contextmanager

@@ -20,6 +20,7 @@ from tests.integration.network_lab import (
     by_id,
     have_address6,
     ingress_port,
+    open_lab,
     tables,
     task,
     tcp,
@@ -32,14 +33,10 @@ pytestmark = pytest.mark.root
 @pytest.fixture
 async def lab() -> AsyncIterator[Lab]:
     """One machine with an IPv6 address, and a client outside."""
-    lab = Lab(1)
-    try:
-        await lab.open()
+    async with open_lab(machines=1) as lab:
         lab.machines[0].inside(lambda: have_address6(HERE6))
         lab.in_outside(lambda: have_address6(OUTSIDE6))
         yield lab
-    finally:
-        lab.close()
 
 
 def _setting(machine: Machine, name: str) -> str:

@@ -2,26 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import dnslib
 import pytest
 
 from pyswarm.errors import Unavailable
 from pyswarm.specs import Driver, PortConfig
-from tests.integration.network_lab import OUTSIDE, Echo, Lab, Net, by_id, echo, tables, task, tcp
+from tests.integration.network_lab import (
+    OUTSIDE,
+    Echo,
+    Lab,
+    Net,
+    by_id,
+    echo,
+    lab_fixture,
+    tables,
+    task,
+    tcp,
+)
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(2)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=2)
 
 
 def _lan(parent: str = "eth0") -> Net:

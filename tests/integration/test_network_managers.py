@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import AsyncIterator
 
 import pytest
 
@@ -17,22 +16,14 @@ from tests.integration.network_lab import (
     Net,
     by_id,
     have_address6,
+    lab_fixture,
     tables,
     task,
     tcp,
 )
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(1)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=1)
 
 
 async def test_containers_do_not_reach_the_managers_ports(lab: Lab) -> None:

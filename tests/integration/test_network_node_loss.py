@@ -6,24 +6,26 @@ import asyncio
 import contextlib
 import socket
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 
 import pytest
 
 from node_agent.network import link_messages, netlink
-from tests.integration.network_lab import Echo, Lab, Machine, Net, by_id, echo, ingress_port, tables, task
+from tests.integration.network_lab import (
+    Echo,
+    Lab,
+    Machine,
+    Net,
+    by_id,
+    echo,
+    ingress_port,
+    lab_fixture,
+    tables,
+    task,
+)
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(2)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=2)
 
 
 def _cut(machine: Machine) -> None:

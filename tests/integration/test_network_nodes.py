@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import errno
 import socket
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -21,6 +20,7 @@ from tests.integration.network_lab import (
     by_id,
     echo,
     ingress_port,
+    lab_fixture,
     tables,
     task,
     tcp,
@@ -29,16 +29,7 @@ from tests.integration.network_lab import (
 )
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab(2)
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=2)
 
 
 def _links() -> set[str]:

@@ -5,23 +5,24 @@ from __future__ import annotations
 
 import socket
 from collections import Counter
-from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.integration.network_lab import Lab, Net, by_id, echo, tables, task, tcp, udp, until
+from tests.integration.network_lab import (
+    Lab,
+    Net,
+    by_id,
+    echo,
+    lab_fixture,
+    tables,
+    task,
+    tcp,
+    udp,
+    until,
+)
 
 pytestmark = pytest.mark.root
-
-
-@pytest.fixture
-async def lab() -> AsyncIterator[Lab]:
-    lab = Lab()
-    try:
-        await lab.open()
-        yield lab
-    finally:
-        lab.close()
+lab = lab_fixture(machines=1)
 
 
 async def test_a_vip_balances_evenly_over_healthy_tasks_and_keeps_the_client_address(lab: Lab) -> None:
