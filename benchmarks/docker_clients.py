@@ -162,7 +162,7 @@ def _prepare(side: Side, wanted: list[str]) -> None:
 
 
 def _settled(sides: list[Side]) -> None:
-    """Returns when all services run on both."""
+    """Wait until all services run on both engines."""
     for side in sides:
         client = docker.APIClient(base_url=side.engine.address)
 

@@ -74,7 +74,7 @@ class Wave:
 
 
 class Fleet:
-    """The process of agents."""
+    """The process that runs the simulated agents."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process

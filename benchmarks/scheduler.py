@@ -35,7 +35,7 @@ class Case:
     name: str
     services: int
     wave: int
-    """Tasks that come in one round."""
+    """The number of tasks that are created in one round."""
     constraint: bool = False
     preference: bool = False
     reserved: bool = True

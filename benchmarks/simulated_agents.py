@@ -6,9 +6,9 @@ Each agent joins with the token, gets its own certificate, and keeps its own mut
 heartbeats, assignments and stream requests, as a real agent does. It reports a task as RUNNING or SHUTDOWN as soon as
 that is desired. Commands are read from standard input as lines of JSON, and each is answered with one line:
 
-    {"do": "join", "count": 1000}                    the agents come, 50 at a time
+    {"do": "join", "count": 1000}                    the agents join, 50 at a time
     {"do": "running", "count": 30000, "seconds": 60} wait until so many tasks run, by confirmed reports
-    {"do": "lose", "count": 10}                      so many nodes fall silent; answers what they ran
+    {"do": "lose", "count": 10}                      that many nodes stop responding; returns their tasks
     {"do": "react", "count": 50}                     that many tasks fail, one after the other; answers the
                                                      milliseconds from each report to the replacement's arrival
     {"do": "received"}                               bytes of assignments received since the last time, and
@@ -90,7 +90,7 @@ class Agent:
         self._connection: grpc.aio.Channel | None = None
         self._report: Any = None  # Any: grpc's multi-callable
 
-    # ---------------------------------------------------------------------------------------- coming
+    # ---------------------------------------------------------------------------------------- joining
 
     async def join(self, ca: bytes, entry: str, api: str, token: str) -> None:
         key = await asyncio.to_thread(pki.new_key)

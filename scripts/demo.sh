@@ -14,7 +14,7 @@ host=shop.localhost
 up() {
     if ! $pyswarm node ls > /dev/null 2>&1; then
         echo "== pyswarm init"
-        # Of several addresses the one that the machine shows to the world.
+        # If the machine has several addresses, use the one of its outbound route.
         address=$(ip -4 route get 1.1.1.1 2> /dev/null | sed -n 's/.* src \([0-9.]*\).*/\1/p')
         # shellcheck disable=SC2086  # several flags
         $pyswarm init --advertise-addr "${address:-127.0.0.1}" ${PYSWARM_INIT_FLAGS:-}

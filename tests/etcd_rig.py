@@ -84,8 +84,8 @@ class Member:
 
 
 async def when_ready(change: Callable[[], Awaitable[T]], retry_reasons: list[str] | None = None) -> T:
-    """Retry a membership change until etcd is ready for it, as the role manager does. `said` collects the reason for
-    each retry."""
+    """Retry a membership change until etcd is ready for it, as the role manager does. `retry_reasons` collects the
+    reason for each retry."""
     async with asyncio.timeout(60):
         while True:
             try:

@@ -122,7 +122,7 @@ class MemoryServer:
         return self._objects.get((kind, id))
 
     def apply(self, changes: Sequence[Change], fence: Fence | None) -> int:
-        """Check everything, then change everything."""
+        """Validate all changes, and then apply them atomically."""
         check_distinct(changes)
         self._check_fence(fence)
         for change in changes:
@@ -333,7 +333,7 @@ class MemoryStore:
             await self.server.next_change.wait()
 
     def _leave(self, entry: _Candidate) -> None:
-        """Resign: at once if the store can be reached, else when the lease ends."""
+        """Resign: immediately if the store is reachable, and otherwise when the lease expires."""
         entry.lost.set()
         if self._reachable:
             self.server.remove(entry)

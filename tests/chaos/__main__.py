@@ -1,6 +1,6 @@
 """`python -m tests.chaos --seed N --duration SECONDS`: inject faults into a real cluster and check it; as root.
 
-CHAOS=1h in the environment (or --for 1h) plays one seed after the other, two minutes each, until the time is up.
+With CHAOS=1h in the environment (or --for 1h), it runs successive seeds for two minutes each until the time is up.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from pathlib import Path
 from tests.chaos.run import Outcome, run
 
 DEFAULT_DURATION = 120.0
-"""Seconds of faults per seed where --duration does not say."""
+"""The seconds of fault injection per seed, unless --duration is given."""
 
 
 def seconds(text: str) -> float:
-    """`90`, `90s`, `5m`, `1h`."""
+    """Parse a duration such as `90`, `90s`, `5m` or `1h`."""
     found = re.fullmatch(r"(\d+(?:\.\d+)?)([smh]?)", text)
     if found is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is no time: write it as 90s, 5m or 1h")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration: write it as 90s, 5m or 1h")
     return float(found[1]) * {"": 1, "s": 1, "m": 60, "h": 3600}[found[2]]
 
 
@@ -32,7 +32,9 @@ def main() -> int:
     )
     parser.add_argument("--seed", type=int, default=1, help="the (first) seed (default 1)")
     parser.add_argument("--duration", type=seconds, help="how long each seed's faults last (default 120s)")
-    parser.add_argument("--for", dest="budget", type=seconds, help="go on with further seeds for so long")
+    parser.add_argument(
+        "--for", dest="budget", type=seconds, help="continue with further seeds for this long"
+    )
     parser.add_argument(
         "--logs", type=Path, default=Path("/tmp/pyswarm-chaos"), help="where logs of failures go"
     )
@@ -49,11 +51,11 @@ def main() -> int:
 
 
 def _print_outcome(outcome: Outcome) -> int:
-    """1 if it failed."""
+    """Print the result of a run. Return 1 if it failed, and otherwise 0."""
     if outcome.error is not None:
         print(f"\nFAILED\n{outcome.report()}\n", flush=True)
         return 1
-    print(f"seed {outcome.seed}: all is as it should be\n", flush=True)
+    print(f"seed {outcome.seed}: passed\n", flush=True)
     return 0
 
 

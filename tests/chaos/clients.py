@@ -1,7 +1,7 @@
 """Clients that continuously write to and read from the cluster, and record each response with its time.
 
-What they write are services and configs. The value that the history knows is a label, which no other write has; with
-each write of a service its number of replicas changes, too.
+They write services and configs. The value in the history is a label that is unique to each write. Every write of a
+service also changes its number of replicas.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ from tests.e2e.cluster import SLEEPER
 VALUE_LABEL = "chaos.value"
 IMAGE, NETWORK = "busybox", "chaos"
 CALL_TIMEOUT = 8.0
-"""Seconds that a call may take; then its client goes to another manager."""
+"""The seconds that a call may take before its client switches to another manager."""
 GENERATION_SECONDS = 25.0
-"""Seconds for which names are used; operations without an answer make old histories costly to judge."""
+"""The seconds for which one set of names is used. Unanswered operations make long histories expensive to check."""
 SERVICES, CONFIGS = 2, 3
-"""Names of a generation."""
+"""The number of service and config names in each generation."""
 PERMANENT_PREFIX = "keep-"
-"""Names of configs that nobody changes or removes."""
+"""The name prefix of configs that are never changed or removed."""
 MAX_REPLICAS = 3
 
 
@@ -55,13 +55,13 @@ class Key:
 
 @dataclass(slots=True)
 class Record:
-    """What all clients of a run were told."""
+    """The responses that all clients of a run received."""
 
     history: dict[Key, list[Operation]] = field(default_factory=lambda: defaultdict(list))
     unexpected_errors: list[str] = field(default_factory=list[str])
-    """Answers that no fault explains."""
+    """Errors that no injected fault explains."""
     replicas: dict[str, int] = field(default_factory=dict[str, int])
-    """Value of a service -> how many replicas were written with it."""
+    """For each value of a service, the number of replicas that was written with it."""
 
     @property
     def operations(self) -> int:
@@ -74,7 +74,7 @@ class Record:
 
 
 def service_spec(name: str, value: str, replicas: int, image: str) -> ServiceSpec:
-    """Every second one has a volume of its own for each task."""
+    """Return a service spec. With an odd number of replicas, each task gets an anonymous volume."""
     mounts = (Mount(type="volume", target="/data"),) if replicas % 2 else ()
     task = TaskSpec(
         container=ContainerSpec(
@@ -92,7 +92,7 @@ def value_of(obj: Object) -> str:
 
 
 class Caller:
-    """A client that calls one manager, and goes to the next when that does not answer."""
+    """A client that calls one manager, and switches to the next when it gets no response."""
 
     def __init__(self, name: str, machines: Sequence[Machine], record: Record, first: int = 0) -> None:
         self.name = name
@@ -107,7 +107,7 @@ class Caller:
             await client.close()
 
     async def _connected(self) -> Client:
-        """A connection to a manager; waits while there is no socket anywhere. Nothing is sent yet."""
+        """Return a client for a manager, waiting until some machine has a socket. No request is sent yet."""
         while self._client is None:
             machine = self._machines[self._manager_index % len(self._machines)]
             try:
@@ -118,7 +118,7 @@ class Caller:
         return self._client
 
     async def call(self, key: Key, action: Action, work: Callable[[Client], Awaitable[object]]) -> object:
-        """Make a call and write it down; what it returned, or None."""
+        """Make a call and add it to the history. Return its result, or None if it failed."""
         client = await self._connected()
         loop = asyncio.get_running_loop()
         called = loop.time()
@@ -165,7 +165,7 @@ class Caller:
 
 
 class Names:
-    """The names in use: a few at a time, new ones every GENERATION_SECONDS."""
+    """The object names in use: a few at a time, replaced every GENERATION_SECONDS."""
 
     def __init__(self, begin: float) -> None:
         self._begin = begin
@@ -185,7 +185,7 @@ _values = itertools.count(1)
 
 
 class Writer(Caller):
-    """Creates, changes, scales and removes, on one call at a time."""
+    """A client that creates, changes, scales and removes objects, one call at a time."""
 
     def __init__(
         self,
@@ -197,7 +197,7 @@ class Writer(Caller):
         first: int,
         image: str,
     ) -> None:
-        """`image` is pinned to its digest: so a machine that comes later gets it from the others."""
+        """`image` is pinned to its digest, so that a machine that joins later fetches it from the other nodes."""
         super().__init__(name, machines, record, first)
         self._image = image
         self._names = names
@@ -205,7 +205,7 @@ class Writer(Caller):
         self._swept = 0
 
     async def run(self) -> None:
-        """Until cancelled. A call that is on its way then counts as one without an answer."""
+        """Write until cancelled. A call that is in flight at that moment counts as unanswered."""
         while True:
             generation = self._names.generation(asyncio.get_running_loop().time())
             await self._sweep(generation - 1)
@@ -222,14 +222,14 @@ class Writer(Caller):
             await asyncio.sleep(self._rng.uniform(0.0, 0.25))
 
     def _new_value(self) -> tuple[str, int]:
-        """A value that nobody has written, and replicas to write with it."""
+        """Return a unique value, and a replica count to write with it."""
         value = f"{self.name}.{next(_values)}"
         replicas = self._rng.randint(0, MAX_REPLICAS)
         self._record.replicas[value] = replicas
         return value, replicas
 
     async def _create_permanent(self) -> None:
-        """A config that nobody changes or removes: a loss shows."""
+        """Create a config that is never changed or removed, so that a lost write is detected."""
         value, _ = self._new_value()
         key = Key("config", f"{PERMANENT_PREFIX}{value.replace('.', '-')}")
         spec = ConfigSpec(name=key.name, data=b"x", labels={VALUE_LABEL: value})
@@ -273,7 +273,7 @@ class Writer(Caller):
 
 
 class Reader(Caller):
-    """Reads, one manager after the other."""
+    """A client that reads from each manager in turn."""
 
     def __init__(
         self, name: str, machines: Sequence[Machine], record: Record, names: Names, rng: random.Random
@@ -283,7 +283,7 @@ class Reader(Caller):
         self._rng = rng
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Read until cancelled."""
         while True:
             generation = self._names.generation(asyncio.get_running_loop().time())
             await self.read(self._rng.choice(self._names.keys(generation)))
@@ -293,7 +293,7 @@ class Reader(Caller):
 
 
 async def read_final_state(machines: Sequence[Machine], record: Record) -> None:
-    """Write down what is there at the end, of every key that was ever written; each manager tells of some."""
+    """Add a final read of every key that was ever written to the history. The reads are spread over the managers."""
     callers = [Caller(f"judge-{m.name}", [m], record) for m in machines]
     called = asyncio.get_running_loop().time()
     async with Client.local(machines[0].run / "pyswarm.sock") as client:

@@ -1,8 +1,7 @@
 """Gives a lab machine its own wall clock, which can be set while its processes run.
 
-There are no namespaces for the wall clock, so this is libfaketime's work, for pyswarm's own processes (and their TLS).
-It does not reach etcd: Go asks the kernel past the C library. The monotonic clock is everybody's and never set, as on
-a real machine.
+Linux has no namespace for the wall clock, so this uses libfaketime for pyswarm's own processes (and their TLS). It does
+not affect etcd, because Go bypasses the C library. The monotonic clock is shared and never set, as on a real machine.
 """
 
 from __future__ import annotations
@@ -17,13 +16,13 @@ from pyswarm.errors import MissingProgram
 
 LIBRARY = "faketime/libfaketimeMT.so.1"
 DELAY = 1.0
-"""Seconds until running programs see a new time."""
+"""The seconds until running processes see a new time."""
 _SITECUSTOMIZE = Path(__file__).parent / "clockwork"
 _SHARED_MEMORY = Path("/dev/shm")
 
 
 def attach(machine: Machine, seconds: int = 0) -> None:
-    """Give a machine a clock, before anything runs on it; it is `seconds` off."""
+    """Give a machine its own clock, offset by `seconds`. Call this before anything runs on it."""
     library = next(iter(sorted(Path("/usr/lib").glob(f"*/{LIBRARY}"))), None)
     if library is None:
         raise MissingProgram("libfaketime", "faketime", "it sets the clocks of a lab's machines")
@@ -41,7 +40,7 @@ def attach(machine: Machine, seconds: int = 0) -> None:
 
 
 def set_offset(machine: Machine, seconds: int) -> None:
-    """Set its clock: so many seconds fast or slow."""
+    """Set the machine's clock ahead by this many seconds, or back if the number is negative."""
     fresh = _file(machine).with_suffix(".new")
     fresh.write_text(f"{seconds:+d}\n")
     fresh.replace(_file(machine))

@@ -15,7 +15,7 @@ _FILLER = "filler"
 
 
 def attach(machine: Machine, mib: int) -> None:
-    """Make and mount it, before anything runs there. `Lab.down` unmounts it and removes the image."""
+    """Create and mount the disk, before anything runs on the machine. `Lab.down` unmounts it and removes the image."""
     with _image(machine).open("wb") as file:
         file.truncate(mib * MIB)
     _call("mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=0", str(_image(machine)))
@@ -25,7 +25,7 @@ def attach(machine: Machine, mib: int) -> None:
 
 
 def fill(machine: Machine) -> None:
-    """Leave no byte free."""
+    """Fill the disk completely."""
     filler = machine.state / _FILLER
     descriptor = os.open(filler, os.O_WRONLY | os.O_CREAT, 0o600)
     try:
@@ -44,18 +44,18 @@ def fill(machine: Machine) -> None:
 
 
 def free(machine: Machine) -> None:
-    """Give the space back."""
+    """Free the space that `fill` took."""
     with contextlib.suppress(FileNotFoundError):
         (machine.state / _FILLER).unlink()
 
 
 def inject_error(machine: Machine) -> None:
-    """The kernel finds an error on it and makes it read-only."""
+    """Trigger a file system error, after which the kernel makes the disk read-only."""
     Path(f"/sys/fs/ext4/{Path(_device(machine)).name}/trigger_fs_error").write_text("1")
 
 
 def repair(machine: Machine) -> None:
-    """Check and mount it again; nothing may run on the machine."""
+    """Run e2fsck on the disk and mount it again. Nothing may be running on the machine."""
     unmount_below(machine.state)
     # Any mount namespace that was created meanwhile keeps the read-only file system alive, and mounting the same file
     # would attach that one again. A copy is a new device.

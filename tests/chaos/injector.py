@@ -1,6 +1,7 @@
 """Applies a plan's faults to the lab's machines, and undoes each one when its time is up.
 
-A fault counts by its effect: a signal that a process got, a packet that was dropped, a change that the managers took.
+A fault counts only if it had an effect: a process got a signal, a packet was dropped, or the managers accepted a
+change.
 """
 
 from __future__ import annotations
@@ -27,19 +28,19 @@ from tests.e2e.machine import processes
 
 Undo = Callable[[], None]
 LEADER_QUERY_TIMEOUT = 1.0
-"""Seconds that a manager has to say whether it leads."""
+"""The seconds that a manager has to report whether it is the leader."""
 
 
 def no_undo() -> None:
-    """What is to be undone of a fault that is over at once."""
+    """The undo function of an instantaneous fault."""
 
 
 class Injector:
-    """One run's. `note` is told what happens, for the timeline."""
+    """Injects the faults of one run. `note` is called with each entry of the timeline."""
 
     def __init__(self, lab: Lab, members: Members, note: Callable[[str], None]) -> None:
         self.effects: Counter[Kind] = Counter()
-        """How many faults of each kind there were."""
+        """The number of faults of each kind that had an effect."""
         self._lab = lab
         self._members = members
         self._note = note
@@ -49,7 +50,8 @@ class Injector:
         self._has_netem: bool | None = None
 
     async def run(self, faults: Sequence[Fault]) -> None:
-        """Returns when the last one has ended. Whatever interrupts this, all are undone."""
+        """Inject the faults on schedule, and return when the last has ended. All are undone even if this is
+        interrupted."""
         begin = asyncio.get_running_loop().time()
         async with asyncio.TaskGroup() as group:
             for fault in faults:
@@ -59,17 +61,17 @@ class Injector:
     async def _inject(self, fault: Fault) -> None:
         machine = await self._machine(fault.machine)
         if machine is None or (fault.machine and machine.name in self._powered_off | self._members.away):
-            self._note(f"left out, for there is no such machine now: {fault}")
+            self._note(f"skipped, because the machine is not available: {fault}")
             return
         self._note(f"{fault}" + (f" ({machine.name})" if fault.machine == LEADER else ""))
         try:
             async with self._members.change(fault.kind, machine) or self._applied(fault, machine):
                 await asyncio.sleep(fault.lasts)
         except NoEffect as reason:
-            self._note(f"did nothing, for {reason}: {fault}")
+            self._note(f"no effect, because {reason}: {fault}")
             return
         self.effects[fault.kind] += 1
-        self._note(f"over: {fault.kind} {machine.name if fault.machine else ''}")
+        self._note(f"ended: {fault.kind} {machine.name if fault.machine else ''}")
 
     @asynccontextmanager
     async def _applied(self, fault: Fault, machine: Machine) -> AsyncGenerator[None]:
@@ -142,7 +144,8 @@ class Injector:
                 return sorted(containers_of(machine).values())
 
     def _signal(self, machine: Machine, part: str, number: signal.Signals) -> list[int]:
-        """Send it to one process of the kind; its pidfd, so that nobody else is ever meant. Raises NoEffect."""
+        """Send the signal to one process of the given kind, and return its pidfd, which is safe from pid reuse. Raises
+        NoEffect if there is no such process."""
         for pid in sorted(self._pids(machine, part))[:1]:
             with contextlib.suppress(ProcessLookupError):
                 descriptor = os.pidfd_open(pid)
@@ -174,7 +177,7 @@ class Injector:
     # ------------------------------------------------------------------------------ the network
 
     def _partition_rules(self, one: Sequence[Machine], other: Sequence[Machine]) -> dict[Machine, list[str]]:
-        """Rules on both sides: what each sends to the other side is lost."""
+        """Return each machine's nftables rules that drop its packets to the other side of a partition."""
         pairs = [(here, other) for here in one] + [(here, one) for here in other]
         return {here: [f"ip daddr {there.address} drop" for there in peers] for here, peers in pairs}
 
@@ -184,17 +187,19 @@ class Injector:
         return self._install_rules({here: [f"ip daddr {there.address} {some}"] for here, there in both})
 
     def _delay(self, machine: Machine, others: Sequence[Machine], milliseconds: int) -> Undo:
-        """On all that the machine sends. Where the kernel has no netem a fifth is lost instead, which delays, too."""
+        """Delay all packets that the machine sends. Without netem in the kernel, drop 20% instead, which also causes
+        delays."""
         discipline = ("dev", "eth0", "root", "netem", "delay", f"{milliseconds}ms")
         if machine.exec("tc", "qdisc", "add", *discipline).returncode == 0:
             return lambda: discard(machine.exec("tc", "qdisc", "delete", *discipline))
         if self._has_netem is None:
             self._has_netem = False
-            self._note("this kernel has no netem: packets are lost where they were to be delayed")
+            self._note("this kernel has no netem: packets are dropped instead of delayed")
         return self._drop_packets(machine, others, 20)
 
     def _install_rules(self, rules: dict[Machine, list[str]]) -> Undo:
-        """Rules before all others on what the machines send, in a table of this fault's own."""
+        """Install rules for the machines' outgoing packets, in a separate nftables table that takes precedence over all
+        others."""
         self._tables += 1
         table = f"chaos{self._tables}"
         for machine, lines in rules.items():
@@ -217,7 +222,7 @@ class Injector:
 
 
 def _dropped(table: str) -> int:
-    """Packets that the rules of a table have counted."""
+    """Return the number of packets that a table's rules have counted."""
     entries = json.loads(table or "{}").get("nftables", ())
     words = [word for entry in entries for word in entry.get("rule", {}).get("expr", ())]
     return sum(word["counter"]["packets"] for word in words if "counter" in word)

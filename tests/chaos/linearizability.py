@@ -1,12 +1,11 @@
 """Checks whether a history is linearizable: Wing and Gong's search with Lowe's memoization, as in Porcupine. Pure.
 
-A history is what clients saw of one key: operations with the times at which they were called and answered. It is
-linearizable if every operation can be given one instant between the two at which it happened, such that the answers
-are those that a single copy of the key would have given. An operation without an answer may have happened at any
-time after its call, or never.
+A history is the clients' operations on one key, with the times of their calls and responses. It is linearizable if
+every operation can be assigned an instant between those two times, such that a single copy of the key would have given
+the same responses. An operation without a response may have taken effect at any time after its call, or never.
 
-The search goes through the orders in which that can be: a next operation is any whose call is not later than the
-first answer of those that are left. A set of operations done and the state that they led to is tried once.
+The search tries every possible order. An operation can come next if it was called no later than the earliest response
+among the remaining operations. Each combination of completed operations and resulting state is tried only once.
 """
 
 from __future__ import annotations
@@ -22,19 +21,19 @@ NEVER = math.inf
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One call of one client. Times are of one clock, in seconds."""
+    """One call by one client. All times are in seconds, from the same clock."""
 
     client: str
     action: Any
-    """What was asked, as the model understands it. Any: each model has its own."""
+    """The request. It is typed Any because each model has its own request types."""
     answer: Any
-    """What came back; of no meaning when nothing did."""
+    """The response. It is meaningless if the operation is pending."""
     called: float
     answered: float = NEVER
 
     @property
     def pending(self) -> bool:
-        """Whether there was no answer: it may have happened or not."""
+        """Whether there was no response, so that the operation may or may not have taken effect."""
         return self.answered == NEVER
 
     def __str__(self) -> str:
@@ -45,20 +44,20 @@ class Operation:
 
 @dataclass(frozen=True, slots=True)
 class Model(Generic[StateT]):
-    """A single copy of the key."""
+    """The sequential specification: how a single copy of the key behaves."""
 
     initial: StateT
     step: Callable[[StateT, Operation], StateT | None]
-    """The state after the operation, or None if this state would not have answered so. Never called for an
-    operation without an answer: that is what `effect` is for."""
+    """Returns the state after the operation, or None if its response is impossible in this state. Pending operations
+    use `effect` instead."""
     effect: Callable[[StateT, Operation], StateT]
-    """The state after an operation whose answer nobody knows."""
+    """Returns the state after a pending operation that took effect."""
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What the search found. `placed` is the longest order of operations that made sense; if the history is not
-    linearizable, `stuck` are those of which one had to come next, and none could, in the state `state`."""
+    """The result of the search. `placed` is the longest valid order of operations. If the history is not linearizable,
+    `stuck` holds the candidates for the next operation, none of which is valid in `state`."""
 
     linearizable: bool
     placed: tuple[Operation, ...]
@@ -76,14 +75,14 @@ class Verdict:
 
 
 def check(history: Iterable[Operation], model: Model[StateT]) -> Verdict:
-    """Whether one key's history is linearizable. Takes time linear in its length as long as few operations overlap
-    and few have no answer."""
+    """Check whether one key's history is linearizable. This takes linear time if few operations overlap or are
+    pending."""
     operations = sorted(history, key=lambda operation: (operation.called, operation.answered))
     return _Search(operations, model).run()
 
 
 class _Search(Generic[StateT]):
-    """Depth first over (operations done, state). `_done` is a bit set over the operations in order of their calls."""
+    """A depth-first search over (completed operations, state). `done` is a bit set of the operations, in call order."""
 
     def __init__(self, operations: Sequence[Operation], model: Model[StateT]) -> None:
         self._operations = operations
@@ -94,7 +93,7 @@ class _Search(Generic[StateT]):
     def run(self) -> Verdict:
         done, state = 0, self._model.initial
         path: list[tuple[int, int, StateT]] = []
-        """(operation, what was done before it, the state before it)."""
+        """For each step: the operation's index, and the completed operations and the state before it."""
         best: tuple[list[int], int, StateT] = ([], 0, state)
         tries = [iter(self._next(done, state))]
         while self._answered & ~done:
@@ -117,7 +116,7 @@ class _Search(Generic[StateT]):
         return Verdict(True, tuple(self._operations[i] for i, _, _ in path))
 
     def _next(self, done: int, state: StateT) -> Iterable[tuple[int, StateT]]:
-        """The operations that may come next, each with the state after it."""
+        """Yield the operations that may come next, each with the state after it."""
         for index in self._candidates(done):
             operation = self._operations[index]
             if operation.pending:
@@ -128,7 +127,7 @@ class _Search(Generic[StateT]):
                 yield index, answered
 
     def _candidates(self, done: int) -> list[int]:
-        """Those that were called before any of the remaining was answered."""
+        """Return the remaining operations that were called before any remaining operation got its response."""
         found: list[int] = []
         first_answer = NEVER
         index = _lowest_clear(done)
@@ -152,5 +151,5 @@ class _Search(Generic[StateT]):
 
 
 def _lowest_clear(bits: int) -> int:
-    """The position of the lowest bit that is not set."""
+    """Return the position of the lowest bit that is not set."""
     return (~bits & (bits + 1)).bit_length() - 1

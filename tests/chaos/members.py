@@ -1,9 +1,8 @@
 """Changes the cluster's membership during the faults, restores all nodes, and checks that they agree on it.
 
-Changes are asked of whichever manager answers, again and again until one does: as a person would who means it. A
-machine that dies for good, or leaves, is removed from the records and joins anew later, with another identity. What
-would cost the managers their quorum for ever (two of three that lose their disks) is not a fault that anything
-survives: so only one machine at a time is away, or another role than at home.
+Each change is retried on the managers in turn until one responds, as a persistent user would do. A machine that dies
+permanently or leaves is removed from the cluster, and later joins again with a new identity. No cluster survives a
+permanent loss of quorum (two of three managers losing their disks), so only one machine at a time is absent or demoted.
 """
 
 from __future__ import annotations
@@ -35,27 +34,29 @@ from tests.e2e.machine import processes
 
 T = TypeVar("T")
 CALL_TIMEOUT = 5.0
-"""Seconds that a manager has to answer; then the next one is asked."""
+"""The seconds that a manager has to respond before the next one is tried."""
 CHANGE_TIMEOUT = 150.0
-"""Seconds until a change must have been accepted, amid whatever faults there are."""
+"""The seconds within which a change must be accepted, whatever faults are active."""
 
 
 class NoEffect(Exception):
-    """A fault that did nothing; says why."""
+    """A fault had no effect. The message gives the reason."""
 
 
 class Members:
-    """The changes, each undone when its context ends; not where a run is broken off, whose machines go anyhow."""
+    """Membership changes as context managers that undo them on exit. An aborted run skips the undo, because its
+    machines are removed anyway."""
 
     def __init__(self, lab: Lab, note: Callable[[str], None]) -> None:
         self._lab = lab
         self._note = note
         self._changing = asyncio.Lock()
         self.away: set[str] = set()
-        """Names of machines that are on their way out or in."""
+        """The names of the machines that are leaving or joining."""
 
     def change(self, kind: Kind, machine: Machine) -> AbstractAsyncContextManager[None] | None:
-        """None for kinds that change no membership. Entering raises NoEffect where the managers refuse."""
+        """Return the change for this kind of fault, or None if it is not a membership change. Entering it raises
+        NoEffect if the managers refuse."""
         match kind:
             case "demote":
                 return self._exclusively(self._with_spec(machine, role="worker"))
@@ -74,11 +75,11 @@ class Members:
             case _:
                 return None
 
-    # ------------------------------------------------------------------------------ asking
+    # ------------------------------------------------------------------------------ requests
 
     async def call(self, work: Callable[[Client], Awaitable[T]], *, retry_refused: bool = True) -> T:
-        """What the first manager says that answers. Where they refuse it is tried again, too, or with `insist` off
-        ends in NoEffect. Raises NotFound."""
+        """Return the result from the first manager that responds. A refused request is retried too, or raises NoEffect
+        if `retry_refused` is off. NotFound is passed on."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + CHANGE_TIMEOUT
         reason = "there is no manager"
@@ -101,10 +102,10 @@ class Members:
                     ):
                         raise NoEffect(reason) from error
             await asyncio.sleep(0.2)
-        raise AssertionError(f"no manager did within {CHANGE_TIMEOUT:.0f} s what was asked: {reason}")
+        raise AssertionError(f"no manager accepted the request within {CHANGE_TIMEOUT:.0f} s: {reason}")
 
     async def _update_node(self, machine: Machine, *, retry_refused: bool, **spec: Any) -> None:
-        """Change a node's spec, if it is a node."""
+        """Change the spec of the machine's node, if the machine is in the cluster."""
         id = _node_id(machine)
 
         async def work(client: Client) -> None:
@@ -128,11 +129,11 @@ class Members:
             await self._wait_for_voters()
 
     async def _wait_for_voters(self) -> None:
-        """Until all are managers again who are so at home: until then one more that is lost takes the quorum along."""
+        """Wait until all original managers are voters again. Until then, losing another would lose the quorum."""
         names = {machine.name for machine in self._lab.machines if machine.role == "manager"}
         deadline = asyncio.get_running_loop().time() + CHANGE_TIMEOUT
         while asyncio.get_running_loop().time() < deadline:
-            await asyncio.sleep(1.0)  # first, too: a member may just be on its way out
+            await asyncio.sleep(1.0)  # also before the first check: a member may be about to leave
             nodes = await self.call(lambda client: client.nodes())
             voters = {n.description.hostname for n in nodes if n.manager_status and n.manager_status.raft_id}
             if names <= voters:
@@ -143,7 +144,7 @@ class Members:
 
     @asynccontextmanager
     async def _with_spec(self, machine: Machine, **spec: Any) -> AsyncGenerator[None]:
-        """Another role or availability than at home."""
+        """Change the node's role or availability for the duration of the block."""
         original = {"role": machine.role, "availability": "active"}
         await self._update_node(machine, retry_refused=False, **spec)
         yield
@@ -169,7 +170,7 @@ class Members:
                 self._note(f"{machine.name} leaves: {result.stderr.strip()}")
 
     async def _lose(self, machine: Machine) -> None:
-        """Its disk is lost with it."""
+        """Kill the machine and wipe its disk."""
         await asyncio.to_thread(machine.kill)
         await asyncio.to_thread(_wipe, machine)
 
@@ -178,7 +179,7 @@ class Members:
             await self.call(lambda client: client.remove("node", id, force=True))
 
     async def _join(self, machine: Machine) -> None:
-        """With the token of its role at home, by one manager after the other until one lets it in."""
+        """Join with the token of the machine's original role, trying the managers in turn until one admits it."""
         deadline = asyncio.get_running_loop().time() + CHANGE_TIMEOUT
         number = 0
         while asyncio.get_running_loop().time() < deadline:
@@ -208,19 +209,22 @@ class Members:
         await self.call(lambda client: client.rotate_ca(), retry_refused=False)
         yield
 
-    # ------------------------------------------------------------------------------ the judgement
+    # ------------------------------------------------------------------------------ checks
 
     async def remove_failed_joins(self) -> None:
-        """Remove the records of attempts to join that came to nothing, as `pyswarm join` says."""
+        """Remove the node records of failed attempts to join, as `pyswarm join` advises."""
         ids = {_node_id(machine) for machine in self._lab.machines}
         for node in await self.call(lambda client: client.nodes()):
             if node.id not in ids:
-                assert node.status.state != NodeState.READY, f"node {node.id} is ready, and no machine is it"
+                assert node.status.state != NodeState.READY, (
+                    f"node {node.id} is ready, but belongs to no machine"
+                )
                 self._note(f"an attempt to join has left the record {node.id}")
                 await self._remove(node.id)
 
     async def disagreement(self) -> str:
-        """Where the records, the certificates, Raft's members and the machines do not tell the same; "" if they do."""
+        """Describe how the node records, certificates, Raft members and machines disagree, or return "" if they
+        agree."""
         managers = [machine for machine in self._lab.machines if machine.role == "manager"]
         async with Client.local(managers[0].run / "pyswarm.sock", CALL_TIMEOUT) as client:
             info, nodes = await client.info(), await client.nodes()
@@ -237,7 +241,7 @@ class Members:
 
 
 def _node_id(machine: Machine) -> str:
-    """The machine's identity in the cluster; "" while it has none."""
+    """Return the machine's node id, or "" if it has none."""
     try:
         return nodeconfig.load(machine.state).node_id
     except PyswarmError:
@@ -245,7 +249,7 @@ def _node_id(machine: Machine) -> str:
 
 
 def _wipe(machine: Machine) -> None:
-    """Its disk is another one, which is empty."""
+    """Empty the machine's disk, as if it had been replaced."""
     machine.clear()
     for path in machine.state.iterdir() if machine.state.exists() else ():
         if path.is_dir() and not path.is_symlink():
@@ -260,7 +264,7 @@ def _boot(machine: Machine) -> None:
 
 
 def _node_mismatches(machine: Machine, node: Node, root: str) -> str:
-    """What a node's record and its machine do not agree on."""
+    """Describe how a node's record differs from its machine, or return "" if they agree."""
     config = nodeconfig.load(machine.state)
     identity = pki.identity(config.cert("node.pem"))
     expected = {
@@ -278,7 +282,8 @@ def _node_mismatches(machine: Machine, node: Node, root: str) -> str:
 
 
 async def _raft_mismatches(managers: Sequence[Machine]) -> str:
-    """The managers are the voters, there is no other member, and none trusts a root that is no more."""
+    """Check that exactly the managers are Raft voters, and that none trusts a removed root CA. Return the problem, or
+    ""."""
     config = nodeconfig.load(managers[0].state)
     store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config))
     try:
@@ -290,18 +295,18 @@ async def _raft_mismatches(managers: Sequence[Machine]) -> str:
         return f"Raft's members are {[names.get(m.name, m.name) for m in members]}"
     wrong = [names[m.name] for m in members if m.learner or not m.reachable]
     if wrong:
-        return f"not well in Raft: {', '.join(wrong)}"
+        return f"not healthy Raft voters: {', '.join(wrong)}"
     old = [machine.name for machine in managers if _etcd_started_at(machine) < _roots_written_at(machine)]
     return f"etcd has not been started since its roots changed: {', '.join(old)}" if old else ""
 
 
 def _roots_written_at(machine: Machine) -> float:
-    """When the roots that it trusts were written, in seconds since the epoch."""
+    """Return the Unix time at which the machine's trusted roots were written."""
     return (nodeconfig.load(machine.state).certs / "ca.pem").stat().st_mtime
 
 
 def _etcd_started_at(machine: Machine) -> float:
-    """When its etcd was started, rounded up to a second; 0 while there is none."""
+    """Return the Unix time at which the machine's etcd started, rounded up by a second; 0 if it is not running."""
     pid = next((p for p, a in processes(f"{machine.state}/etcd").items() if a[0].endswith("etcd")), None)
     if pid is None:
         return 0.0

@@ -1,10 +1,10 @@
 """The sequential model of one named object: which responses its clients may get. Pure.
 
-The state is the object's value, "" while there is no object. Values are never used twice, so a write that was made
-from a value is a compare-and-set on it.
+The state is the object's value, or "" if it does not exist. Values are never reused, so an update based on a value that
+was read is a compare-and-set.
 
-A service that was removed lingers until its containers have ended: it is gone for those who read, but its name is not
-free and removing it again is no error.
+A removed service lingers until its containers have exited. Reads no longer find it, but its name is not free yet, and
+removing it again is not an error.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Value = str
 
 @dataclass(frozen=True, slots=True)
 class Create:
-    """Answered `done`; `refused` since there is one of that name; `gone`: there was, and its name is not free yet."""
+    """The response is `done`, `refused` (the name is taken), or `gone` (a removed object still holds the name)."""
 
     value: Value
 
@@ -29,9 +29,9 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """Write over what was read. Answered `done`; `gone`: that very object is, though there may be another of its
-    name; or `refused`: it was changed since, be it by the cluster itself (how an update goes on is written into the
-    service), so a refusal says nothing about the value."""
+    """Overwrite the value that was read. The response is `done`, `gone` (that object was removed, though another may
+    have its name) or `refused` (it has changed since). The cluster itself also changes a service, by recording an
+    update's progress, so a refusal implies nothing about the value."""
 
     read: Value
     value: Value
@@ -42,7 +42,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Remove:
-    """Answered `done` or `gone`."""
+    """The response is `done` or `gone`."""
 
     def __str__(self) -> str:
         return "remove"
@@ -50,7 +50,7 @@ class Remove:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Answered with the value, or None."""
+    """The response is the value, or None if the object does not exist."""
 
     def __str__(self) -> str:
         return "read"
@@ -61,7 +61,7 @@ Outcome = Literal["done", "refused", "gone"]
 
 
 def step(state: Value, operation: Operation) -> Value | None:
-    """See Model; "" is the state without an object."""
+    """Implement `Model.step`. The state "" means that the object does not exist."""
     answer: Outcome | Value | None = operation.answer
     match operation.action, answer:
         case Create(value), "done" if not state:
@@ -85,7 +85,7 @@ def step(state: Value, operation: Operation) -> Value | None:
 
 
 def effect(state: Value, operation: Operation) -> Value:
-    """What an operation without an answer does if it happens in this state."""
+    """Return the state after a pending operation takes effect."""
     match operation.action:
         case Create(value) if not state:
             return value
@@ -98,7 +98,7 @@ def effect(state: Value, operation: Operation) -> Value:
 
 
 def lingering_step(state: Value, operation: Operation) -> Value | None:
-    """The same for an object that lingers after its removal."""
+    """Like `step`, for an object that lingers after its removal."""
     match operation.action, operation.answer:
         case (Create(), "gone") | (Change(), "refused") | (Remove(), "done") if not state:
             return state
@@ -107,6 +107,6 @@ def lingering_step(state: Value, operation: Operation) -> Value | None:
 
 
 OBJECT: Model[Value] = Model("", step, effect)
-"""A named object that does not exist at first."""
+"""The model of a named object that does not exist at first."""
 LINGERING: Model[Value] = Model("", lingering_step, effect)
-"""The same for a service or a network."""
+"""The model of a service or a network, which lingers after its removal."""

@@ -1,8 +1,7 @@
 """Derives the schedule of faults from a seed. Pure.
 
-A fault begins at some second of the run, lasts for a while and then ends; the next may begin before it has ended.
-What it hits is named by role (`leader`: the manager that leads then) or by machine, so that the plan does not depend
-on how the cluster behaves.
+Each fault has a start time and a duration, and faults may overlap. A fault's target is a machine's name or `leader`
+(whichever manager leads at that time), so that the plan does not depend on how the cluster behaves.
 """
 
 from __future__ import annotations
@@ -31,31 +30,32 @@ Kind = Literal[
     "rotate tokens",
     "rotate root",
 ]
-"""`lose`: the machine dies for good, is removed from the cluster, and another joins in its place."""
+"""With `lose`, the machine dies permanently and is removed from the cluster, and a new node joins in its place."""
 LEADER = "leader"
 KILLABLE = ("manager", "etcd", "agent", "supervisor", "conmon", "container")
-"""What can be killed. The agent and the manager start the supervisor again, it starts them, the manager etcd."""
+"""The processes that can be killed. The supervisor restarts the agent and the manager, either of them restarts the
+supervisor, and the manager restarts etcd."""
 PAUSABLE = ("manager", "etcd", "agent", "conmon")
 QUIET_START, QUIET_END = 2.0, 4.0
-"""Seconds of the run in which no fault begins."""
+"""The seconds at the start and at the end of a run in which no fault begins."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One fault. Times in seconds since the run began."""
+    """One fault. Times are in seconds since the start of the run."""
 
     at: float
     lasts: float
-    """0: over at once."""
+    """The duration; 0 for an instantaneous fault."""
     kind: Kind
     machine: str
-    """Name, or LEADER; "" where it is the cluster's."""
+    """The machine's name or LEADER; "" for a fault of the whole cluster."""
     part: str = ""
-    """Of `kill` and `pause`: which process."""
+    """For `kill` and `pause`: the process."""
     others: tuple[str, ...] = ()
-    """Of partitions and loss: the other side."""
+    """For partitions, loss and delay: the other machines involved."""
     amount: int = 0
-    """Per cent of packets lost, milliseconds of delay, or seconds that the clock is off."""
+    """The percentage of packets lost, the delay in milliseconds, or the clock's offset in seconds."""
 
     def __str__(self) -> str:
         words: list[str] = [self.kind, f"the {self.part} of {self.machine}" if self.part else self.machine]
@@ -70,7 +70,7 @@ class Fault:
 def plan(
     seed: int, duration: float, managers: Sequence[str], workers: Sequence[str], disks: Sequence[str]
 ) -> tuple[Fault, ...]:
-    """The faults of a run, in order of their begin. `disks` are the machines whose disk may be filled."""
+    """Return the faults of a run, sorted by start time. `disks` names the machines whose disk may be filled."""
     rng = random.Random(seed)
     chooser = _Chooser(rng, tuple(managers), tuple(workers), tuple(disks))
     faults: list[Fault] = []
@@ -151,7 +151,7 @@ class _Chooser:
                 return Fault(at, 0.0, kind, "")
 
     def _host_of(self, part: str) -> str:
-        """A machine that has such a process; the leader twice as often as chance would have it."""
+        """Choose a machine that runs this process. The leader is twice as likely as any other manager."""
         if part in ("manager", "etcd"):
             return self._rng.choice((LEADER, *self._managers))
         return self._rng.choice(self._machines)

@@ -1,8 +1,8 @@
 """`python -m tests.chaos.postgres --seed N --rounds 20`: inject faults into the node of a PostgreSQL under load.
 
-In each round it is drained, killed, cut off or filled up, or the node is lost that the data are on their way to.
-What was acknowledged has to be there, but for what is newer than the copy that the database went on from; and nobody
-else may write meanwhile. As root.
+Each round drains, kills or partitions that node, fills its disk, or kills the node that the data is moving to. Every
+acknowledged write must survive, unless it is newer than the replica that the database failed over to. Two instances
+must never write at once. Needs root.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from tests.e2e.lab_cluster import LabCluster, containers_of
 from tests.e2e.postgres import DATABASE, Clients, postgres_context
 
 DISK_MIB = 2000
-"""MiB of each worker."""
+"""The size of each worker's disk."""
 DISK_FULL_SECONDS = 10.0
-"""Seconds for which a disk is full."""
+"""How long a disk stays full."""
 TIMEOUT = 180.0
 DIAGNOSTIC_COMMANDS = (
     ("node", "ls"),
@@ -35,11 +35,11 @@ DIAGNOSTIC_COMMANDS = (
     ("volume", "inspect", "pg_data"),
     ("service", "logs", "--tail", "40", "pg_db"),
 )
-"""What is asked when something went wrong."""
+"""The commands whose output is printed after a failure."""
 
 
 class Trial:
-    """One database on two workers."""
+    """A database that can run on either of two workers, and the faults to inject into it."""
 
     def __init__(self, swarm: LabCluster, directory: Path, rng: random.Random) -> None:
         swarm.build("postgres", postgres_context(directory))
@@ -51,7 +51,7 @@ class Trial:
         self.workers = [machine for machine in swarm.lab.machines if machine.role == "worker"]
         self.clients = Clients(swarm.first.address)
         self.may_be_lost: set[int] = set()
-        """Newer than the copy that the database went on from."""
+        """Writes that are newer than the replica that the database failed over to."""
         self.concurrent_writers: list[str] = []
         self.faults: dict[str, Callable[[Machine], None]] = {
             "drained": self._drain,
@@ -64,7 +64,7 @@ class Trial:
 
     @contextmanager
     def under_load(self) -> Iterator[None]:
-        """Clients write, and somebody looks whether two databases run."""
+        """Write continuously during the block, and check that two instances of the database never run at once."""
         stop = threading.Event()
         watch = threading.Thread(target=self._watch_writers, args=(stop,))
         watch.start()
@@ -75,10 +75,10 @@ class Trial:
         finally:
             stop.set()
             watch.join()
-        assert not self.concurrent_writers, "two write"
+        assert not self.concurrent_writers, "two instances ran at once"
 
     def play(self, fault: str) -> str:
-        """One round; says what it was like."""
+        """Run one round with this fault, and return a summary."""
         home = self._home()
         self.clients.longest = 0.0
         from_copy = self._volume().started_from
@@ -91,8 +91,8 @@ class Trial:
             newer = {number for number, at in lost.items() if at >= volume.started_from}
             self.may_be_lost |= newer
             lost = {number: at for number, at in lost.items() if number not in newer}
-        assert not lost, f"{fault}: acknowledged, and not there: {sorted(lost)[:10]}"
-        assert not self.concurrent_writers, f"{fault}: two write"
+        assert not lost, f"{fault}: acknowledged writes are missing: {sorted(lost)[:10]}"
+        assert not self.concurrent_writers, f"{fault}: two instances ran at once"
         return (
             f"{home.name} {fault}: {len(self.clients.acknowledged)} writes, {len(self.may_be_lost)} newer than a copy; "
             f"none for {self.clients.longest:.1f} s at most"
@@ -122,7 +122,7 @@ class Trial:
         self.swarm.cli("node", "update", "--availability", "active", home.name)
 
     def _drain_and_kill_target(self, home: Machine) -> None:
-        """The other node is lost when the data are on their way, or have just come."""
+        """Drain the node, and kill the target node during the data's move or just after it."""
         (other,) = (machine for machine in self.workers if machine.name != home.name)
         self.swarm.cli("node", "update", "--availability", "drain", home.name)
         time.sleep(self.rng.uniform(0.0, 8.0))
@@ -166,7 +166,7 @@ def _containers(machine: Machine) -> list[int]:
 
 
 def _has_started(pid: int) -> bool:
-    """Whether a container's process is past runc's own beginning."""
+    """Return whether a container's process runs its command, rather than still being `runc init`."""
     try:
         return not Path(f"/proc/{pid}/comm").read_text().startswith("runc")
     except OSError:

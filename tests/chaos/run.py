@@ -31,10 +31,10 @@ MANAGERS, WORKERS = 3, 2
 DISKS = ("m3", "w2")
 """Machines with a small disk of their own."""
 DISK_MIB = 448
-"""MiB of it: etcd reserves 64 for each of its logs."""
+"""The size of those disks. etcd reserves 64 MiB for each of its log files."""
 RECOVERY_TIMEOUT = 90.0
-"""Seconds in which a cluster without faults must be well and have what was asked of it. An agent or manager that
-failed often waits up to 10 before it is started again."""
+"""The seconds within which the cluster must be healthy and converged after the faults end. An agent or manager that has
+failed repeatedly waits up to 10 s before it is restarted."""
 
 
 Note = Callable[[str], None]
@@ -42,12 +42,12 @@ Check = Callable[[], Awaitable[str]]
 
 
 class Violated(AssertionError):
-    """What must hold does not; the text says what."""
+    """An invariant does not hold. The message describes it."""
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What came of a run."""
+    """The result of a run."""
 
     seed: int
     duration: float
@@ -60,7 +60,7 @@ class Outcome:
     """Where the machines' logs are kept, after a failure."""
 
     def report(self) -> str:
-        """For a person: how to repeat it, what happened, what is wrong."""
+        """Return the command that repeats the run, its timeline, and the error."""
         again = f"python -m tests.chaos --seed {self.seed} --duration {self.duration:.0f}"
         head = f"seed {self.seed}: repeat with `{again}`"
         lines = [head, *self.timeline]
@@ -72,10 +72,10 @@ class Outcome:
 
 
 class ChaosCluster(LabCluster):
-    """Three managers and two workers; two small disks, and a clock for each."""
+    """A cluster of three managers and two workers. Each machine has its own clock, and two have small disks."""
 
     image = ""
-    """What all containers run, pinned to its digest."""
+    """The image of all containers, pinned to its digest."""
 
     def __init__(self) -> None:
         super().__init__("c", MANAGERS, WORKERS)
@@ -92,8 +92,8 @@ class ChaosCluster(LabCluster):
             raise
 
     def _prepare(self) -> None:
-        """The image comes to every machine with a service that goes again: what is there then is the least that a
-        machine has."""
+        """Distribute the image with a temporary global service. What remains on a machine afterwards is the baseline
+        for the leak check."""
         self.build(IMAGE, busybox_context(self.directory))
         self.cli("network", "create", "-d", "overlay", NETWORK)
         self.cli("service", "create", "-d", "--name", "seed", "--mode", "global", IMAGE, "sleep", "1000000")
@@ -115,7 +115,7 @@ class ChaosCluster(LabCluster):
 
 
 def run(seed: int, duration: float, *, logs: Path | None = None, show: bool = False) -> Outcome:
-    """Play a seed. `logs` is where the machines' logs go when it fails; `show` prints the timeline as it comes."""
+    """Run one seed. After a failure, the machines' logs are copied to `logs`. `show` prints the timeline live."""
     outcome = Outcome(seed, duration)
     begin = time.monotonic()
 
@@ -170,7 +170,7 @@ class _Run:
         if problems:
             raise Violated("\n".join(problems))
 
-    # ------------------------------------------------------------------------------ the storm
+    # ------------------------------------------------------------------------------ fault injection
 
     async def _inject_faults(self) -> None:
         machines = self._lab.machines
@@ -205,11 +205,11 @@ class _Run:
             self._health_problem, "every manager answers, one leads, and all nodes are ready"
         )
         await self._wait_until(
-            self._members.disagreement, "records, certificates and Raft agree on who is who"
+            self._members.disagreement, "records, certificates and Raft agree on the membership"
         )
 
     async def _health_problem(self) -> str:
-        """What is not well yet; "" if all is."""
+        """Describe why the cluster is not healthy yet, or return "" if it is."""
         leaders: list[str] = []
         nodes: Sequence[Node] = ()
         for machine in self._cluster.managers:
@@ -224,7 +224,7 @@ class _Run:
         return f"not ready: {', '.join(down)}" if down else ""
 
     async def _wait_until(self, find_problem: Check, what: str) -> None:
-        """Ask until the answer is "", which is what is still wrong."""
+        """Poll `find_problem` until it returns "". Raises Violated with the last problem after RECOVERY_TIMEOUT."""
         begin = time.monotonic()
         wrong = ""
         while time.monotonic() < begin + RECOVERY_TIMEOUT:
@@ -238,7 +238,7 @@ class _Run:
             await asyncio.sleep(0.2)
         raise Violated(f"not within {RECOVERY_TIMEOUT:.0f} s: {what}: {wrong}")
 
-    # ------------------------------------------------------------------------------ the judgement
+    # ------------------------------------------------------------------------------ checks
 
     def _check_histories(self) -> list[str]:
         found: list[str] = []
@@ -249,7 +249,7 @@ class _Run:
         return found
 
     async def _check_containers(self) -> list[str]:
-        """What is wrong with the tasks and containers."""
+        """Wait until the containers match the desired tasks, and return the problems if they never do."""
         try:
             await self._wait_until(
                 self._container_mismatches, "the containers are exactly the desired ones, one for each slot"
@@ -265,14 +265,16 @@ class _Run:
         count = sum(len(containers_of(m)) for m in self._lab.machines)
         wrong = [text for service in services if (text := _service_mismatch(service, tasks, self._record))]
         running = {t.id for t in tasks if t.desired_state <= TaskState.RUNNING}
-        wrong += [f"container {id} on {alive[id]} is nobody's" for id in sorted(alive.keys() - running)]
+        wrong += [
+            f"container {id} on {alive[id]} belongs to no task" for id in sorted(alive.keys() - running)
+        ]
         wrong += [f"task {id} has no container" for id in sorted(running - alive.keys())]
         if count != len(alive):
             wrong.append("a task has two containers")
         return "; ".join(wrong)
 
     async def _check_cleanup(self) -> list[str]:
-        """Remove all that was made, then look at what each machine has besides what it had at first."""
+        """Remove all services and configs, and return whatever the machines still have beyond their baseline."""
         async with Client.local(self._cluster.managers[0].run / "pyswarm.sock") as client:
             for service in await client.services():
                 await client.remove("service", service.id)
@@ -296,7 +298,7 @@ class _Run:
 
 
 def _service_mismatch(service: Service, tasks: Sequence[Task], record: Record) -> str:
-    """ "" if its tasks are as many as were asked for, one for each slot, and run."""
+    """Return "" if the service has the requested number of running tasks, one per slot, and otherwise the problem."""
     wanted = [t for t in tasks if t.service_id == service.id and t.desired_state <= TaskState.RUNNING]
     slots = sorted(t.slot for t in wanted)
     asked = record.replicas[service.spec.labels[VALUE_LABEL]]
@@ -313,7 +315,7 @@ def _service_mismatch(service: Service, tasks: Sequence[Task], record: Record) -
 
 
 def container_resources(machine: Machine) -> set[str]:
-    """All that containers make on a machine: mounts, links, addresses, namespaces, cgroups, processes, files."""
+    """List what containers create on a machine: mounts, links, addresses, namespaces, cgroups, processes and files."""
     mounts = [line.split(" ")[4] for line in _mountinfo() if f"{machine.directory}/" in line]
     # An image stays mounted for up to a minute after its last container.
     found = {f"mount {point}" for point in mounts if f"{machine.state}/agent/images/" not in point}
@@ -326,7 +328,7 @@ def container_resources(machine: Machine) -> set[str]:
         found.add(f"namespace {namespace}")
         result = machine.exec("nsenter", f"--net={namespace}", "ip", "-o", "addr")
         addresses = [line.split()[1:4] for line in result.stdout.splitlines()]
-        # A link's own address is made from its hardware address, which is chance's.
+        # A link-local address is derived from the MAC address, which is random.
         found |= {f"address {' '.join(words)}" for words in addresses if not words[2].startswith("fe80:")}
         result = machine.exec("nsenter", f"--net={namespace}", "ip", "-o", "link")
         found |= {f"link {line.split(': ')[1]} in {namespace.name}" for line in result.stdout.splitlines()}

@@ -1,5 +1,5 @@
-"""`python -m tests.clients [--record] [DAY...]`: runs sessions of Docker's clients ("days") against a real dockerd and
-a pyswarm cluster. Prints the responses that differ, and exits with 1 if any do.
+"""`python -m tests.clients [--record] [SESSION...]`: runs sessions of Docker's clients against a real dockerd and a
+pyswarm cluster. Prints the responses that differ, and exits with 1 if any do.
 
 `--record` saves dockerd's responses for the tests, which run without a dockerd.
 """

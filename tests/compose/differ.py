@@ -132,7 +132,7 @@ def ours(case: Case) -> tuple[Json | None, str]:
 
 
 def normalise(value: Json, path: str = "") -> Json:
-    """The form in which both sides are compared."""
+    """Convert a project to the form in which both sides are compared."""
     if isinstance(value, dict):
         entries = cast(dict[str, Json], value)
         done: dict[str, Json] = {}

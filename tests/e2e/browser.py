@@ -29,8 +29,8 @@ BROWSERS = ("chromium", "google-chrome-stable")
 
 @contextmanager
 def open_web_ui(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
-    """A browser that shows the web UI of the cluster that `environment` names. A JavaScript error or a violation of the
-    content security policy fails the test."""
+    """Yield a browser page with the web UI of the cluster that `environment` names. A JavaScript error or a violation
+    of the content security policy fails the test."""
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None and "ubuntu" in Path("/etc/os-release").read_text().lower():
         pytest.skip("Ubuntu packages no browser that a test can drive: install google-chrome-stable")

@@ -15,8 +15,7 @@ from cli.machine.lab import Lab, Machine
 from pyswarm.objects import Node, NodeState, Task
 from tests import lane
 from tests.e2e.cluster import DEADLINE, Cluster, busybox_context, until
-from tests.e2e.machine import Machine as Traces
-from tests.e2e.machine import serves
+from tests.e2e.machine import Traces, serves
 
 WEB = "web"
 """An image whose httpd answers /cgi-bin/who with its node's name and the client's address."""

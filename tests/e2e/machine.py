@@ -39,7 +39,7 @@ def processes(mark: str) -> dict[int, list[str]]:
 
 
 @dataclass(frozen=True)
-class Machine:
+class Traces:
     """Everything that pyswarm creates outside its own directories, as sorted tuples."""
 
     processes: tuple[str, ...]
@@ -50,7 +50,7 @@ class Machine:
     cgroups: tuple[str, ...]
 
     @classmethod
-    def snapshot(cls, mark: str) -> Machine:
+    def snapshot(cls, mark: str) -> Traces:
         """Take a snapshot of the machine. `mark` is the directory of the cluster under test. Links, nftables tables and
         cgroups are listed for the whole machine."""
         mounts = [line for line in Path("/proc/self/mounts").read_text().splitlines() if mark in line]
@@ -70,7 +70,7 @@ class Machine:
             cgroups=tuple(sorted(cgroups)),
         )
 
-    def difference(self, other: Machine) -> dict[str, tuple[list[str], list[str]]]:
+    def difference(self, other: Traces) -> dict[str, tuple[list[str], list[str]]]:
         """Field -> (only in self, only in other), for fields that differ."""
         found: dict[str, tuple[list[str], list[str]]] = {}
         for field in fields(self):

@@ -42,7 +42,7 @@ else
     done < /proc/mounts
 fi
 
-# Of the services that happen to be installed here none is wanted, and of systemd's own those that a machine without
+# Start none of the services that are installed on the host, and only those of systemd's own that a machine without
 # hardware needs.
 units=$root/etc/systemd/system
 if [ ! -e "$directory/booted" ]; then

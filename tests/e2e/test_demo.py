@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.machine import Machine
+from tests.e2e.machine import Traces
 from tests.e2e.test_examples import base_context, free_port
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
@@ -81,7 +81,7 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         assert result.returncode == 0, f"demo.sh {verb}: {result.returncode}\n{result.stdout}{result.stderr}"
         return result.stdout
 
-    before = Machine.snapshot(str(cluster.directory))
+    before = Traces.snapshot(str(cluster.directory))
     try:
         first = demo("up")
         assert '"name": "Iron pot"' in first, "the application's answer"
@@ -89,7 +89,7 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         assert first.endswith(
             f"{'The shop is' if https_free else 'will also be'} at https://shop.localhost\n"
         ), first
-        during = own_part(cluster, Machine.snapshot(str(cluster.directory)).difference(before))
+        during = own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before))
         assert {"processes", "mounts", "links", "tables", "cgroups"} <= set(during), "the comparison is blind"
         containers = cluster.containers()
         began = time.monotonic()
@@ -100,6 +100,6 @@ def test_up_again_and_down(tmp_path: Path) -> None:
         print(f"the second run took {took:.0f} s")
     finally:
         demo("down")
-    assert own_part(cluster, Machine.snapshot(str(cluster.directory)).difference(before)) == {}
+    assert own_part(cluster, Traces.snapshot(str(cluster.directory)).difference(before)) == {}
     assert not cluster.state.exists() and not cluster.run.exists() and not cache.exists()
     assert demo("down"), "a second time is harmless"

@@ -18,7 +18,7 @@ from tests.e2e.conftest import Docker
 pytestmark = pytest.mark.e2e
 
 
-def _page(port: int) -> str | None:
+def _fetch(port: int) -> str | None:
     try:
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=5) as answer:
             return answer.read().decode()
@@ -57,7 +57,7 @@ def test_a_container_from_run_to_rm(shared: Cluster, command: Docker, tmp_path: 
     made = command("run", "-d", *asked, "busybox", "httpd", "-f", "-h", "/www")
     (tmp_path / "index.html").write_text("copied in\n")
     command("cp", str(tmp_path / "index.html"), "own1:/www/")
-    assert until(lambda: _page(port), "the published port answers") == "copied in\n"
+    assert until(lambda: _fetch(port), "the published port answers") == "copied in\n"
     command("cp", "own1:/www/index.html", str(tmp_path / "out"))
     assert (tmp_path / "out").read_text() == "copied in\n"
     assert "httpd" in command("top", "own1")
@@ -69,7 +69,7 @@ def test_a_container_from_run_to_rm(shared: Cluster, command: Docker, tmp_path: 
     assert command("ps", "--no-trunc", "--filter", "name=own2", "--format", "{{.ID}}") == made, (
         "it is another one"
     )
-    assert until(lambda: _page(port), "its volume and port are as they were") == "copied in\n"
+    assert until(lambda: _fetch(port), "its volume and port are as they were") == "copied in\n"
     command("rm", "own2", code=1)
     command("rm", "-f", "own2")
     command("volume", "rm", "own1")
@@ -101,7 +101,7 @@ def test_docker_compose(shared: Cluster, command: Docker, tmp_path: Path) -> Non
     compose = ("compose", "--project-name", "plug", "--file", str(file))
     file.write_text(PROJECT.format(port=port, version=1))
     command(*compose, "up", "--detach", "web")
-    assert until(lambda: _page(port), "the project answers") == "version 1"
+    assert until(lambda: _fetch(port), "the project answers") == "version 1"
     file.write_text(PROJECT.format(port=port, version=2))
     output = command(*compose, "up", "--abort-on-container-exit", "--no-color")
     assert "version 2" in output
@@ -288,7 +288,7 @@ def test_networks_and_limits_change_while_a_container_runs(shared: Cluster, comm
     command("exec", "peer", "ping", "-c1", "-W2", "me")
     links = command("exec", "mover", "ip", "-4", "-o", "addr").splitlines()
     assert len(links) == 3, "the loopback, and one for each network"
-    assert until(lambda: _page(port), "it is published still") == "here\n"
+    assert until(lambda: _fetch(port), "it is published still") == "here\n"
     command("network", "connect", "--ip", "203.0.113.1", "moved1", "peer", code=1)
     command("update", "--memory", "64m", "--restart", "unless-stopped", "mover")
     asked = "{{.HostConfig.Memory}} {{.HostConfig.RestartPolicy.Name}} {{.State.Running}}"

@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, until
-from tests.e2e.machine import Machine
+from tests.e2e.machine import Traces
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(700)]
 
@@ -65,7 +65,7 @@ def test_example(stage: Cluster, name: str, monkeypatch: pytest.MonkeyPatch) -> 
     assert ports, "an example publishes a port, ${NAME_PORT:-default}"
     for variable in ports:
         monkeypatch.setenv(variable, str(free_port()))
-    before, machine = names(stage), Machine.snapshot(str(stage.directory))
+    before, machine = names(stage), Traces.snapshot(str(stage.directory))
     volumes = set(stage.cli("volume", "ls", "-q").split())
     try:
         deploy = ("stack", "deploy", "--timeout", "200s", "-c", str(compose), name)
@@ -102,10 +102,10 @@ def check(cluster: Cluster, name: str) -> str:
     return result.stdout
 
 
-def left(cluster: Cluster, before: Machine) -> dict[str, list[str]]:
+def left(cluster: Cluster, before: Traces) -> dict[str, list[str]]:
     """Return this cluster's processes and links that did not exist before. Image mounts are ignored because they stay
     with the image, and so are other clusters' links."""
-    found = Machine.snapshot(str(cluster.directory)).difference(before)
+    found = Traces.snapshot(str(cluster.directory)).difference(before)
     mine = {
         "processes": [p for p in found.get("processes", ([], []))[0] if "conmon" in p or "runc" in p],
         "mounts": [m for m in found.get("mounts", ([], []))[0] if "/images/" not in m],

@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.specs import ContainerSpec, EndpointSpec, Mount, NetworkSpec, PortConfig, ServiceSpec, TaskSpec
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context
-from tests.e2e.machine import Machine
+from tests.e2e.machine import Traces
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone]
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.alone]
 def test_nothing_is_left(tmp_path: Path) -> None:
     directory = tmp_path / "cluster"
     directory.mkdir()
-    before = Machine.snapshot(str(directory))
+    before = Traces.snapshot(str(directory))
     cluster = Cluster(directory)
     cluster.init()
     try:
@@ -32,10 +32,10 @@ def test_nothing_is_left(tmp_path: Path) -> None:
         )
         cluster.ask(lambda client: client.create(spec))
         cluster.wait_running("web", 1)
-        during = Machine.snapshot(str(directory))
+        during = Traces.snapshot(str(directory))
         shown = during.difference(before)
         assert {"processes", "mounts", "links", "tables"} <= set(shown), "the comparison is blind"
     finally:
         cluster.leave()
-    assert Machine.snapshot(str(directory)).difference(before) == {}
+    assert Traces.snapshot(str(directory)).difference(before) == {}
     assert not directory.exists()

@@ -17,10 +17,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.sim", description=__doc__)
     parser.add_argument("--seeds", type=int, default=100, help="how many histories (default 100)")
     parser.add_argument("--first", type=int, default=0, help="the first seed (default 0)")
-    parser.add_argument("--seed", type=int, help="replay this one and print what happened")
+    parser.add_argument("--seed", type=int, help="replay this seed and print what happened")
     parser.add_argument("--steps", type=int, default=STEPS_PER_HISTORY, help="steps of each history")
     parser.add_argument("--jobs", type=int, help="processes (default: one for each core)")
-    parser.add_argument("--keep-going", action="store_true", help="go on after a failure")
+    parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     options = parser.parse_args()
     if options.seed is not None:
         outcome = play(options.seed, options.steps)

@@ -90,7 +90,7 @@ class CheckedServer(MemoryServer):
                 self.world.put(new)
         try:
             if not leads:
-                raise Violated("a manager wrote that does not lead")
+                raise Violated("a manager that is not the leader has committed")
             check_step(before, self.world, changed, VirtualClock().now())
             self._check_records_outlive_containers(changed)
             self._note_evictions(changed)
@@ -140,7 +140,7 @@ def _comparable(tables: Tables) -> object:
 
 
 def _difference(before: Object | None, after: Object | None) -> str:
-    """What changed, field by field."""
+    """Describe how an object changed, field by field."""
     if before is None or after is None:
         obj = before or after
         name = show(obj) if isinstance(obj, Task) else repr(obj)

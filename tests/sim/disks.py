@@ -75,4 +75,4 @@ class Disks:
             return
         for other in self.running().get(node_id, ()):
             if (other.service_id, other.slot) == (task.service_id, task.slot) and other.id != task.id:
-                raise Violated(f"{show(task)} writes to its volume beside {show(other)}")
+                raise Violated(f"{show(task)} writes to its volume at the same time as {show(other)}")

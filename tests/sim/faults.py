@@ -366,7 +366,7 @@ async def remove_node(sim: SimCluster) -> None:
     await sim.submit(mutation)
 
 
-# -------------------------------------------------------------------------------------------- fate
+# -------------------------------------------------------------------------------------------- faults
 
 
 async def crash_node(sim: SimCluster) -> None:
@@ -414,7 +414,7 @@ async def depose_leader(sim: SimCluster) -> None:
     if manager is None:
         return
     manager.stale_for = sim.rng.choice((0.0, 0.0, 0.5, 4.0))
-    sim.record(f"leader {name} is deposed, blind for {manager.stale_for}")
+    sim.record(f"leader {name} is deposed, and notices after {manager.stale_for} s")
     sim.server.expire(manager.name)
 
 
@@ -452,7 +452,7 @@ async def degrade_network(sim: SimCluster) -> None:
     sim.network.delay = sim.rng.choice((0.02, 0.5, 2.0))
     sim.network.lose = sim.rng.choice((0.0, 0.05, 0.2))
     sim.network.duplicate = sim.rng.choice((0.0, 0.3))
-    sim.record(f"weather {sim.network}")
+    sim.record(f"network quality {sim.network}")
 
 
 async def do_nothing(sim: SimCluster) -> None:

@@ -40,7 +40,7 @@ class Outcome:
 
 
 def play(seed: int, steps: int = STEPS_PER_HISTORY) -> Outcome:
-    """Play the history of this seed, the same each time."""
+    """Run the history of this seed. The result is deterministic."""
     outcome = Outcome(seed)
     logging.getLogger("manager").setLevel(logging.CRITICAL)
     try:

@@ -125,7 +125,7 @@ def show(task: Task) -> str:
 def check_step(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]], now: float
 ) -> None:
-    """All invariants of one commit."""
+    """Check all invariants of one commit."""
     for old, new in changed.values():
         if isinstance(old, Task) and isinstance(new, Task):
             _check_state_transition(old, new, _node_returned(old.node_id, before, after))
@@ -225,7 +225,7 @@ def _check_state_transition(old: Task, new: Task, node_returned: bool) -> None:
     require(new.status.state >= old.status.state, "observed state went back: {} -> {}", old, new)
     require(not old.node_id or new.node_id == old.node_id, "task moved: {} -> {}", old, new)
     same = (old.spec, old.service_id, old.slot) == (new.spec, new.service_id, new.slot)
-    require(same, "task changed its kind: {}", old)
+    require(same, "task changed its spec, service or slot: {}", old)
 
 
 def _check_placement(old: Task | None, new: Task, world: World) -> None:
@@ -243,11 +243,11 @@ def _check_placement(old: Task | None, new: Task, world: World) -> None:
         require(len(same) <= limit, f"more than {limit} tasks on {node.id}: {show(new)}")
     require(
         sum(t.spec.resources.reservations.memory for t in on_node) <= node.description.resources.memory,
-        f"memory of {node.id} is given out twice: {show(new)}",
+        f"memory of {node.id} is overcommitted: {show(new)}",
     )
     require(
         sum(t.spec.resources.reservations.nano_cpus for t in on_node) <= node.description.resources.nano_cpus,
-        f"CPU of {node.id} is given out twice: {show(new)}",
+        f"CPU of {node.id} is overcommitted: {show(new)}",
     )
 
 
@@ -256,7 +256,8 @@ def _holds_resources(task: Task) -> bool:
 
 
 def _check_slots(service: Service, tasks: list[Task]) -> None:
-    """At most one task desired RUNNING per slot, but for the overlap of a start-first step or a move."""
+    """A slot has at most one task that is desired RUNNING, except for the overlap during a start-first update or a
+    move."""
     by_slot: dict[str, list[Task]] = defaultdict(list)
     for task in tasks:
         if live(task):
@@ -290,9 +291,7 @@ def _check_volume_affinity(old: Task | None, new: Task, before: World, after: Wo
     if not new.slot_volumes or not _newly_assigned(old, new):
         return
     now = _own_volumes(new, after)
-    require(
-        len(now) == len(new.spec.container.mounts), f"nobody wrote down where the volumes are: {show(new)}"
-    )
+    require(len(now) == len(new.spec.container.mounts), f"the volumes' nodes are not recorded: {show(new)}")
     require(set(now.values()) == {new.node_id}, f"{show(new)}, but its volumes are on {now}")
     service = after.services.get(new.service_id)
     if service is not None and service.spec.volumes_move_after is None:
@@ -348,7 +347,7 @@ def _check_task_counts(service: Service, tasks: list[Task], world: World) -> Non
         require(len(done) <= mode.total_completions, f"{name} completed {len(done)} times")
     old = [t for t in kept if (t.job_iteration or 0) != current]
     cron = service.spec.cron
-    require(cron is not None or not old, f"{name} keeps tasks of a former iteration")
+    require(cron is not None or not old, f"{name} keeps tasks of a previous iteration")
     if cron is not None and cron.concurrency != "allow":
         require(not any(live(t) for t in old), f"{name} runs two iterations at a time")
 
@@ -405,7 +404,7 @@ def _check_unique_allocations(world: World) -> None:
         if service.endpoint is not None:
             for vip in service.endpoint.virtual_ips:
                 key = (vip.network_id, vip.addr.partition("/")[0])
-                require(key not in addresses, f"address {key} is given twice")
+                require(key not in addresses, f"address {key} is allocated twice")
                 addresses.add(key)
     for task in world.tasks.values():
         if task.status.state < TaskState.PENDING or not alive(task.status.state):
@@ -413,13 +412,13 @@ def _check_unique_allocations(world: World) -> None:
         for attachment in task.networks:
             for addr in attachment.addresses:
                 key = (attachment.network_id, addr.partition("/")[0])
-                require(key not in addresses, f"address {key} is given twice: {{}}", task)
+                require(key not in addresses, f"address {key} is allocated twice: {{}}", task)
                 addresses.add(key)
         if _holds_resources(task):
             for port in task.endpoint.ports:
                 if port.publish_mode == "host" and port.published_port:
                     host = (task.node_id, port.published_port, port.protocol)
-                    require(host not in ports, f"host port {host} is given twice: {{}}", task)
+                    require(host not in ports, f"host port {host} is allocated twice: {{}}", task)
                     ports.add(host)
     published: set[tuple[int, str]] = set()
     for service in world.services.values():
@@ -474,7 +473,7 @@ def _check_updates(
             status.state in ("updating", "rollback_started")
             or previous.update_status != status
             or all(slot_of(t) in late for t in unreplaced),
-            f"a running task was taken away with no update going on: {[show(t) for t in unreplaced]}",
+            f"a running task was stopped with no update in progress: {[show(t) for t in unreplaced]}",
         )
         waiting = {
             slot_of(t)
@@ -561,7 +560,7 @@ def _check_starts_after_predecessor(
         node = world.nodes.get(sibling.node_id)
         if sibling.job_iteration != new.job_iteration or node is None or node.status.state == NodeState.DOWN:
             continue
-        raise Violated(f"{show(new)} starts beside {show(sibling)}")
+        raise Violated(f"{show(new)} starts before the end of {show(sibling)}")
 
 
 def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -> None:

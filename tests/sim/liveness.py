@@ -69,7 +69,7 @@ async def lose_drain_target(sim: SimCluster) -> None:
 
 
 def kill_node(sim: SimCluster, node_id: str) -> None:
-    sim.record(f"node {node_id} dies for long")
+    sim.record(f"node {node_id} dies until the faults end")
     sim.dead.add(node_id)
     sim.agents[node_id].crash()
 
@@ -126,10 +126,10 @@ class WaitingCommands:
             if _matches_spec(service, by_service.get(service.id, ()), world):
                 require(
                     found.verdict == "stable",
-                    f"{service.spec.name} is as asked, and its command waits: {found}",
+                    f"{service.spec.name} matches its spec, but its command still waits: {found}",
                 )
         for service in world.services.values():
-            require(service.id in self.ended, f"the command for {service.spec.name} waits for ever")
+            require(service.id in self.ended, f"the command for {service.spec.name} never ends")
 
 
 def _desired_count(service: Service, world: World) -> int:
@@ -174,7 +174,9 @@ def check_progress(world: World) -> None:
     by_service = world.by_service()
     for network in world.networks.values():
         used = any(n.target == network.id for s in world.services.values() for n in s.spec.task.networks)
-        require(not network.pending_delete or used, f"network {network.spec.name} was removed and is there")
+        require(
+            not network.pending_delete or used, f"network {network.spec.name} was removed, but still exists"
+        )
     for volume in world.volumes.values():
         to = volume.move and world.nodes.get(volume.move.to)
         lost = to is not None and to.status.state == NodeState.DOWN
@@ -183,7 +185,8 @@ def check_progress(world: World) -> None:
         node = world.nodes.get(task.node_id)
         up = node is not None and node.status.state == NodeState.READY
         require(
-            wanted(task) or not alive(task.status.state) or not up, f"told to stop, and there: {show(task)}"
+            wanted(task) or not alive(task.status.state) or not up,
+            f"told to stop, but still alive: {show(task)}",
         )
     for service in world.services.values():
         require(not service.pending_delete, f"{service.spec.name} was removed and is still there")
@@ -196,7 +199,7 @@ def check_progress(world: World) -> None:
 
 
 def _stays_up(service: Service) -> bool:
-    """Whether its containers start and stay up."""
+    """Return whether the service's containers start and keep running."""
     return service.spec.task.container.image.startswith(("ok", "slow"))
 
 
@@ -242,7 +245,9 @@ def _check_slots_filled(service: Service, tasks: Sequence[Task], world: World) -
         for task in up
         if not running(task) and not unplaceable(task) and not _stuck_on_old_spec(task, service, world)
     ]
-    require(not waiting, f"{service.spec.name} waits for nothing: {[show(t) for t in waiting]}")
+    require(
+        not waiting, f"{service.spec.name} has tasks that wait without a reason: {[show(t) for t in waiting]}"
+    )
 
 
 def _stuck_on_old_spec(task: Task, service: Service, world: World) -> bool:

@@ -102,7 +102,7 @@ def _keep_slot_as_history(context: slots.ServiceContext, slot: slots.Slot) -> No
 
 
 def _replace_at_once(context: slots.ServiceContext, slot: slots.Slot, start_first: bool) -> None:
-    """start-first that forgets to keep the old task."""
+    """Replace a task as a start-first update would, but without keeping the old task."""
     del start_first
     new = slots.create(context, slot)
     for task in slot.live:
@@ -128,7 +128,7 @@ def _ignore_availability(node: Node, service: Service) -> bool:
 
 MUTANTS: dict[str, Bug] = {
     "a successor does not wait for its predecessor to stop": _set(slots, "_stopped_by", _always(0.0)),
-    "alarms are lost": _set(slots.ServiceContext, "wake_at", _always(None)),
+    "timers are lost": _set(slots.ServiceContext, "wake_at", _always(None)),
     "tasks stay on nodes that are down": _set(constraints, "_leave_down_node", _always([])),
     "tasks stay on drained nodes": _set(constraints, "_shut_down", _always([])),
     "scaling down shuts down, but does not remove": _set(
@@ -148,13 +148,13 @@ MUTANTS: dict[str, Bug] = {
     "an update forgets the slots it did not get to": _set(update, "_outdated", _always(False)),
     "depends_on is not waited for": _set(slots, "unmet", _always(None)),
     "running tasks are reaped": _set(reaper, "reapable", _reap_unless_preparing),
-    "history is kept for ever": _set(reaper, "_reap_slot", _always([])),
+    "task history is never pruned": _set(reaper, "_reap_slot", _always([])),
     "a removed service's tasks are left": _set(reaper, "_dismiss_service", _always([])),
     "a job forgets the slots that wait for their delay": _set(jobs_state, "_delayed", _always(False)),
     "global services stay where they do not fit any more": _set(global_, "keeps_tasks", _always(True)),
     "a returning node is not noticed": _set(services, "_keys_of_node", _always([])),
-    "a new leader looks at nothing": _set(services.ServiceOrchestrator, "everything", _always([])),
-    "the alarms of slots are not heard": _set(services, "_reconcile_slot", _always(None)),
+    "a new leader reconciles no service": _set(services.ServiceOrchestrator, "everything", _always([])),
+    "the timers of slots are ignored": _set(services, "_reconcile_slot", _always(None)),
     "an ended task keeps its slot": _set(restarts, "should_restart", _always(False)),
     "every version of a spec looks the same": _set(up_to_date, "same_work", _always(True)),
     "the scheduler ignores what nodes can hold": _both(
@@ -163,7 +163,7 @@ MUTANTS: dict[str, Bug] = {
         _set(filters, "dynamic_reason", _always(None)),
         _set(filters, "resources", _always("")),
     ),
-    "nobody writes down where a slot's volumes are": _set(volume_affinity.Homes, "settle", _always([])),
+    "the node of a slot's volumes is not recorded": _set(volume_affinity.Homes, "settle", _always([])),
     "a slot starts where its volumes are not": _set(volume_affinity.Homes, "of", _always(())),
     "tasks stay though their volume is elsewhere": _set(constraints, "_has_volumes", _always(True)),
     "a returning node's healthy tasks are restarted": _set(records, "keep_survivors", _always(None)),
@@ -173,27 +173,29 @@ MUTANTS: dict[str, Bug] = {
     "a removed service waits for nodes that are down": _set(reaper, "node_lost", _always(False)),
     "a removed network waits for nodes that are down": _set(allocator, "lost", _always(False)),
     "a command waits for nodes that are down": _set(progress, "lost", _always(False)),
-    "a command has its own idea of what is up to date": _set(progress, "Matcher", _VersionMatcher),
+    "a command takes every new spec version for a change": _set(progress, "Matcher", _VersionMatcher),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
     "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
-    "an update stops what nothing can follow": _set(capacity.CapacityCheck, "without", _always(None)),
-    "an update that was paused for want of a place stays so": _set(update, "held_up", _always(False)),
+    "an update stops a task whose successor fits nowhere": _set(
+        capacity.CapacityCheck, "without", _always(None)
+    ),
+    "an update that was paused for lack of capacity never resumes": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),
     "a command waits for nodes that are paused": _set(progress, "takes_new_tasks", _ignore_availability),
     "a volume waits for the node that it was to move to": _set(
         volume_migration, "_abandon_reason", _always("")
     ),
 }
-"""Name of the bug: how it is patched in."""
+"""For each bug's name, the function that patches it in."""
 
 KNOWN_SEEDS: dict[str, int] = {
-    "a new leader looks at nothing": 20,
+    "a new leader reconciles no service": 20,
     "global services stay where they do not fit any more": 69,
-    "a command has its own idea of what is up to date": 34,
+    "a command takes every new spec version for a change": 34,
     "a slot that fits nowhere holds up the update": 75,
     "start-first waits for room that the old task has": 98,
-    "an update stops what nothing can follow": 20,
-    "an update that was paused for want of a place stays so": 245,
+    "an update stops a task whose successor fits nowhere": 20,
+    "an update that was paused for lack of capacity never resumes": 245,
     "a successor waits for nodes that are down": 444,
     "a volume waits for the node that it was to move to": 15,
     "a returning node's healthy tasks are restarted": 45,
@@ -203,7 +205,7 @@ because the managers have changed, all other seeds are tried."""
 
 
 def find_failure(name: str, seeds: Sequence[int]) -> Outcome | None:
-    """The first history that fails with the bug, or None."""
+    """Return the outcome of the first history that fails with the bug patched in, or None."""
     rare = [KNOWN_SEEDS[name]] if name in KNOWN_SEEDS else []
     with ExitStack() as stack:
         MUTANTS[name](stack)

@@ -13,7 +13,7 @@ from tests.sim.history import STEPS_PER_HISTORY, Outcome, play
 from tests.sim.mutants import find_failure
 
 CHUNK = 10
-"""Histories that a process plays before it asks for more."""
+"""The number of histories that a process is given at a time."""
 
 
 class Pool:
@@ -32,7 +32,7 @@ class Pool:
         self._executor.shutdown(cancel_futures=True)
 
     def play(self, seeds: Sequence[int], steps: int = STEPS_PER_HISTORY) -> Iterator[Outcome]:
-        """The outcome of each seed, in order."""
+        """Return the outcome of each seed, in order."""
         return self._executor.map(partial(_play_in_worker, steps), seeds, chunksize=CHUNK)
 
     def find_failures(self, names: Iterable[str], seeds: Sequence[int]) -> dict[str, Future[Outcome | None]]:
@@ -63,7 +63,7 @@ def _find_failure_in_worker(name: str, seeds: Sequence[int]) -> Outcome | None:
 
 
 def _picklable(outcome: Outcome) -> Outcome:
-    """An outcome that can travel between processes: its error as plain text."""
+    """Make the outcome safe to send between processes, by converting its error to text."""
     if outcome.error is not None:
         outcome.error = AssertionError(f"{type(outcome.error).__name__}: {outcome.error}")
     return outcome

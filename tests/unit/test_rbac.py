@@ -128,7 +128,7 @@ SHOP = Grant(role="operator", stack="shop")
 
 
 async def try_call(api, method, peer):
-    """One call with an empty request; returns its error."""
+    """Call a method with an empty request, and return its error."""
     request = wire.from_bytes(method.request, b"")
     call = getattr(api, snake(method.name))
     try:

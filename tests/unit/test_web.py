@@ -71,10 +71,10 @@ def _task(slot, state=TaskState.RUNNING, err=""):
 
 
 @asynccontextmanager
-async def following_state(page):
-    """Follow the state stream as a browser does. `await told(condition)` waits until the received state meets the
+async def following_state(ui):
+    """Follow the state stream as a browser does. The yielded function waits until the received state meets a
     condition."""
-    async with page.http.ws_connect("/api/state", origin=page.origin) as socket:
+    async with ui.http.ws_connect("/api/state", origin=ui.origin) as socket:
         known = {"objects": {}, "status": {}}
 
         async def wait_for_state(condition):
@@ -95,8 +95,8 @@ async def following_state(page):
 
 async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_expires(tmp_path, monkeypatch):
     monkeypatch.setattr(state, "SIGN_IN_TIMEOUT", 0.2)
-    async with web_client_over(tmp_path, NODE, signed_in=False) as page:
-        app, owner = page.http.server.app, page.auth.owner
+    async with web_client_over(tmp_path, NODE, signed_in=False) as ui:
+        app, owner = ui.http.server.app, ui.auth.owner
         watch = app[state.KEY].of(owner)
         assert watch.idle
         state.invite(app, owner)
@@ -114,8 +114,8 @@ async def test_the_cluster_is_watched_for_an_invited_user_until_the_invitation_e
 
 
 async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
-    async with web_client_over(tmp_path, NODE, WEB, _task(1), _task(2)) as page:
-        async with following_state(page) as wait_for_state:
+    async with web_client_over(tmp_path, NODE, WEB, _task(1), _task(2)) as ui:
+        async with following_state(ui) as wait_for_state:
             known = await wait_for_state(lambda k: ("task", "t2") in k["objects"])
             assert known["last"]["snapshot"]
             assert known["status"]["service/s1"]["progress"]["running"] == 2
@@ -123,14 +123,14 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
             task = known["objects"]["task", "t1"]
             assert task["status"]["state"] == "running" and "spec" not in task
             assert "previous_spec" not in known["objects"]["service", "s1"]
-            page.manager.report(
+            ui.manager.report(
                 _task(1), TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (137): OOM killed")
             )
             known = await wait_for_state(lambda k: k["status"]["service/s1"].get("trouble"))
             assert known["objects"]["task", "t1"]["status"]["err"].endswith("OOM killed")
             assert "1 of 2 running" in known["status"]["service/s1"]["trouble"]["lines"][0]
             assert any("memory" in text for text in known["status"]["service/s1"]["trouble"]["todo"])
-            await page("DELETE", "/api/services/s1")
+            await ui("DELETE", "/api/services/s1")
             await wait_for_state(
                 lambda k: k["objects"].get(("service", "s1"), {}).get("pending_delete", True)
             )
@@ -138,17 +138,17 @@ async def test_a_browser_gets_the_current_state_and_then_changes(tmp_path):
 
 async def test_a_node_with_default_settings_still_has_a_spec(tmp_path):
     async with (
-        web_client_over(tmp_path, replace(NODE, spec=NodeSpec())) as page,
-        following_state(page) as wait_for_state,
+        web_client_over(tmp_path, replace(NODE, spec=NodeSpec())) as ui,
+        following_state(ui) as wait_for_state,
     ):
         known = await wait_for_state(lambda k: ("node", "n1") in k["objects"])
         assert known["objects"]["node", "n1"]["spec"] == {}
-        assert (await page("GET", "/api/objects/node/n1"))["spec"] == {}
+        assert (await ui("GET", "/api/objects/node/n1"))["spec"] == {}
 
 
 async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
-    async with web_client_over(tmp_path, NODE, WEB, _task(1)) as page:
-        async with following_state(page) as first, following_state(page) as second:
+    async with web_client_over(tmp_path, NODE, WEB, _task(1)) as ui:
+        async with following_state(ui) as first, following_state(ui) as second:
             one = await first(lambda k: ("task", "t1") in k["objects"])
             two = await second(lambda k: ("task", "t1") in k["objects"])
             assert one["objects"] == two["objects"]
@@ -157,13 +157,13 @@ async def test_a_browser_that_connects_later_sees_the_same_state(tmp_path):
 async def test_secret_values_are_never_sent(tmp_path):
     secret = Secret(id="x1", spec=SecretSpec(name="key", data=b"hunter2"))
     config = Config(id="c1", spec=ConfigSpec(name="site", data=b"listen 80;"))
-    async with web_client_over(tmp_path, secret, config) as page, following_state(page) as wait_for_state:
+    async with web_client_over(tmp_path, secret, config) as ui, following_state(ui) as wait_for_state:
         known = await wait_for_state(
             lambda k: ("secret", "x1") in k["objects"] and ("config", "c1") in k["objects"]
         )
         assert "hunter2" not in str(known) and "listen" not in str(known)
-        assert "hunter2" not in str(await page("GET", "/api/objects/secret/x1"))
-        assert (await page("GET", "/api/objects/config/c1"))["spec"]["data"] == "listen 80;"
+        assert "hunter2" not in str(await ui("GET", "/api/objects/secret/x1"))
+        assert (await ui("GET", "/api/objects/config/c1"))["spec"]["data"] == "listen 80;"
 
 
 @pytest.mark.parametrize(
@@ -176,12 +176,12 @@ async def test_secret_values_are_never_sent(tmp_path):
     ],
 )
 async def test_services_are_changed(tmp_path, path, body, changed):
-    async with web_client_over(tmp_path, NODE, WEB) as page:
-        await page("POST", f"/api/services/s1/{path}", body)
-        service = page.manager.objects(lambda view: view.get(Service, "s1"))
+    async with web_client_over(tmp_path, NODE, WEB) as ui:
+        await ui("POST", f"/api/services/s1/{path}", body)
+        service = ui.manager.objects(lambda view: view.get(Service, "s1"))
         assert changed(service.spec), service.spec
-        await page("POST", "/api/services/s1/rollback", {})
-        service = page.manager.objects(lambda view: view.get(Service, "s1"))
+        await ui("POST", "/api/services/s1/rollback", {})
+        service = ui.manager.objects(lambda view: view.get(Service, "s1"))
         assert not changed(service.spec)
 
 
@@ -206,35 +206,35 @@ async def test_services_are_changed(tmp_path, path, body, changed):
 )
 async def test_invalid_actions_are_refused_with_the_reason(tmp_path, method, path, body, status, said):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
-    async with web_client_over(tmp_path, NODE, WEB, volume) as page:
-        before = page.manager.objects(lambda view: (list(view.services()), list(view.nodes())))
-        assert said in (await page(method, path, body, status=status))["error"]
-        assert page.manager.objects(lambda view: (list(view.services()), list(view.nodes()))) == before
+    async with web_client_over(tmp_path, NODE, WEB, volume) as ui:
+        before = ui.manager.objects(lambda view: (list(view.services()), list(view.nodes())))
+        assert said in (await ui(method, path, body, status=status))["error"]
+        assert ui.manager.objects(lambda view: (list(view.services()), list(view.nodes()))) == before
 
 
 async def test_nodes_are_changed(tmp_path):
-    async with web_client_over(tmp_path, NODE) as page:
-        await page("POST", "/api/nodes/atlas/availability", {"availability": "drain"})
-        await page("POST", "/api/nodes/n1/labels", {"labels": {"disk": "ssd"}})
-        node = page.manager.objects(lambda view: view.get(Node, "n1"))
+    async with web_client_over(tmp_path, NODE) as ui:
+        await ui("POST", "/api/nodes/atlas/availability", {"availability": "drain"})
+        await ui("POST", "/api/nodes/n1/labels", {"labels": {"disk": "ssd"}})
+        node = ui.manager.objects(lambda view: view.get(Node, "n1"))
         assert node.spec == replace(NODE.spec, availability="drain", labels={"disk": "ssd"})
 
 
 async def test_removing_a_node_warns_of_the_only_copy_of_a_volume(tmp_path):
     volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
-    async with web_client_over(tmp_path, NODE, volume) as page:
-        assert await page("GET", "/api/nodes/n1/removal") == {
+    async with web_client_over(tmp_path, NODE, volume) as ui:
+        assert await ui("GET", "/api/nodes/n1/removal") == {
             "warnings": ["atlas has the only copy of volume data"]
         }
 
 
 async def test_networks_secrets_and_configs_are_created_and_removed(tmp_path):
-    async with web_client_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as ui:
         for kind in ("networks", "secrets", "configs"):
-            made = await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"})
-            await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"}, status=409)
-            await page("DELETE", f"/api/{kind}/{made['id']}")
-        assert not page.manager.objects(lambda view: [*view.secrets(), *view.configs()])
+            made = await ui("POST", f"/api/{kind}", {"name": "mine", "data": "x"})
+            await ui("POST", f"/api/{kind}", {"name": "mine", "data": "x"}, status=409)
+            await ui("DELETE", f"/api/{kind}/{made['id']}")
+        assert not ui.manager.objects(lambda view: [*view.secrets(), *view.configs()])
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,8 @@ def sent(text: str, **more: object) -> dict:
 
 
 async def test_errors_are_reported_at_their_lines(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path) as page:
-        found = await page(
+    async with web_client_over(tmp_path) as ui:
+        found = await ui(
             "POST",
             "/api/compose/check",
             sent("services:\n  web:\n    image: x\n    enviroment: {}\n    ports: [99999]\n"),
@@ -43,26 +43,26 @@ async def test_errors_are_reported_at_their_lines(tmp_path: Path) -> None:
             ("compose.yml", 5, 13),
         ]
         assert 'did you mean "environment"' in found["problems"][0]["text"]
-        found = await page("POST", "/api/compose/check", sent("services:\n\tweb: {}"))
+        found = await ui("POST", "/api/compose/check", sent("services:\n\tweb: {}"))
         assert (found["problems"][0]["line"], found["problems"][0]["column"]) == (2, 1)
 
 
 async def test_referenced_files_come_from_the_upload_or_are_reported_missing(tmp_path: Path) -> None:
     secret = tmp_path / "secret.env"
     secret.write_text("A=of this machine")
-    async with web_client_over(tmp_path) as page:
-        found = await page("POST", "/api/compose/check", sent(SHOP))
+    async with web_client_over(tmp_path) as ui:
+        found = await ui("POST", "/api/compose/check", sent(SHOP))
         assert found["missing"] == ["app.env"]
         assert found["problems"][0]["text"].startswith("cannot read app.env: the file is not among")
         files = {"compose.yml": SHOP, "app.env": {"base64": "QT0x"}}
-        found = await page("POST", "/api/compose/check", {"stack": "shop", "files": files})
+        found = await ui("POST", "/api/compose/check", {"stack": "shop", "files": files})
         assert (found["problems"], found["missing"], found["services"]) == ([], [], ["store", "web"])
         for text in (
             f"services: {{a: {{image: x, env_file: {secret}}}}}",
             f"include: [{secret}]",
             f"services: {{a: {{image: x, configs: [c]}}}}\nconfigs: {{c: {{file: {secret}}}}}",
         ):
-            found = await page("POST", "/api/compose/check", sent(text))
+            found = await ui("POST", "/api/compose/check", sent(text))
             assert found["missing"] == [str(secret)]
             assert found["problems"], text
 
@@ -72,51 +72,51 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
 ) -> None:
     monkeypatch.setenv("TOKEN", "of this process")
     monkeypatch.setitem(sys.modules, "networkx", None)  # the server must work without importing it
-    async with web_client_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as ui:
         text = "services: {a: {image: 'x:1', environment: ['A=$TOKEN', 'B=$PWD$HOME']}}"
-        found = await page("POST", "/api/compose/plan", sent(text))
+        found = await ui("POST", "/api/compose/plan", sent(text))
         assert "process" not in str(found)
         assert str(Path.cwd()) not in str(found)
         assert any("TOKEN" in each["text"] for each in found["warnings"])
 
 
 async def test_a_relative_bind_mount_is_refused(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as ui:
         text = "services:\n  a:\n    image: x\n    volumes:\n      - /srv:/a\n      - ./site:/b\n      - ~/c:/c\n"
-        found = await page("POST", "/api/compose/check", sent(text))
+        found = await ui("POST", "/api/compose/check", sent(text))
         assert [each["line"] for each in found["problems"]] == [6, 7]
         assert found["problems"][0]["text"].startswith("site is a relative bind mount")
 
 
 async def test_the_plan_has_waves_and_changes_nothing(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path, NODE) as page:
+    async with web_client_over(tmp_path, NODE) as ui:
         files = {"compose.yml": SHOP, "app.env": "A=1"}
-        found = await page("POST", "/api/compose/plan", {"stack": "shop", "files": files})
+        found = await ui("POST", "/api/compose/plan", {"stack": "shop", "files": files})
         names = [[change["name"] for change in wave] for wave in found["waves"]]
         assert names == [["shop_back", "shop_default"], ["shop_store"], ["shop_web"]]
         assert found["counts"]["create"] == 4
-        assert page.manager.objects(lambda view: len(list(view.services()))) == 0
-        error = await page("POST", "/api/compose/plan", sent("services: {a: {}}"), status=400)
+        assert ui.manager.objects(lambda view: len(list(view.services()))) == 0
+        error = await ui("POST", "/api/compose/plan", sent("services: {a: {}}"), status=400)
         assert error["error"].startswith("compose.yml:1:")
 
 
 async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> None:
     text = "services: {a: {image: 'x:1', deploy: {update_config: {monitor: 0s}, restart_policy: {condition: none}}}}"
-    async with web_client_over(tmp_path, NODE, live=True) as page:
-        found = await page("POST", "/api/compose/deploy", sent(text))
+    async with web_client_over(tmp_path, NODE, live=True) as ui:
+        found = await ui("POST", "/api/compose/deploy", sent(text))
         assert found["actions"][-1] == "Creating service shop_a"
         (service,) = found["services"]
-        path, origin = f"/api/progress?service={service}", {"Origin": page.origin}
-        async with page.http.ws_connect(path, headers=origin) as socket:
+        path, origin = f"/api/progress?service={service}", {"Origin": ui.origin}
+        async with ui.http.ws_connect(path, headers=origin) as socket:
             first = await socket.receive_json(timeout=10)
             assert (first["services"][0]["running"], first["services"][0]["desired"]) == (0, 1)
-            task = page.manager.wait_for(lambda view: next(iter(view.tasks_of_service(service)), None))
-            page.manager.report(task, TaskStatus(state=TaskState.RUNNING))
+            task = ui.manager.wait_for(lambda view: next(iter(view.tasks_of_service(service)), None))
+            ui.manager.report(task, TaskStatus(state=TaskState.RUNNING))
             while "done" not in (message := await socket.receive_json(timeout=10)):
                 assert "failed" not in message
         assert message["done"] == []
-        async with page.http.ws_connect(path, headers=origin) as socket:
-            page.manager.report(task, TaskStatus(state=TaskState.FAILED, err="out of beans"))
+        async with ui.http.ws_connect(path, headers=origin) as socket:
+            ui.manager.report(task, TaskStatus(state=TaskState.FAILED, err="out of beans"))
             while "failed" not in (message := await socket.receive_json(timeout=10)):
                 pass
         assert "out of beans" in message["failed"]
@@ -124,7 +124,7 @@ async def test_a_deploy_is_followed_until_it_has_converged(tmp_path: Path) -> No
 
 async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deploying, "MAX_BYTES", 1_000)
-    async with web_client_over(tmp_path) as page:
+    async with web_client_over(tmp_path) as ui:
         for body, words in (
             ({}, "no file"),
             ({"files": {"../x": ""}}, "not a valid file name"),
@@ -134,7 +134,7 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
             ({"files": {str(n): "" for n in range(201)}}, "more than 200 files"),
             ({"files": {"x": ""}, "main": "y"}, "not among"),
         ):
-            assert words in (await page("POST", "/api/compose/check", body, status=400))["error"]
+            assert words in (await ui("POST", "/api/compose/check", body, status=400))["error"]
 
 
 def test_the_virtual_project_directory_is_never_shown() -> None:

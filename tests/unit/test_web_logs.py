@@ -49,7 +49,7 @@ def texts(answer: dict) -> list[str]:
     return answer["rows"][3::4]
 
 
-async def all_of(page: WebClient, query: str) -> list[str]:
+async def all_of(ui: WebClient, query: str) -> list[str]:
     """Fetch the log page by page, back to its beginning."""
     found: list[str] = []
     before, asked = None, 0
@@ -57,7 +57,7 @@ async def all_of(page: WebClient, query: str) -> list[str]:
         asked += 1
         assert asked < 500, "it does not come to an end"
         more = f"&before={before!r}" if before else ""
-        answer = await page("GET", f"/api/logs?{query}{more}")
+        answer = await ui("GET", f"/api/logs?{query}{more}")
         found[:0] = texts(answer)
         before = answer["before"]
         if before is None:
@@ -77,20 +77,20 @@ async def test_paged_history_has_every_line_exactly_once(
         if number % 8 == 0:
             lines.append(line(2, nanos, f"calm {number}"))
     lines.append(line(3, 5, "once"))
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        page.manager.played.logs = lines
-        found = await all_of(page, "of=web")
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = lines
+        found = await all_of(ui, "of=web")
         assert sorted(found) == sorted(each.data.decode().strip() for each in lines)
         assert [each for each in found if each.startswith("busy")] == [f"busy {n}" for n in range(1_200)]
         matching = [f"calm {n}" for n in range(0, 1_200, 8) if str(n).startswith("40")]
-        assert await all_of(page, "of=web&find=CALM%2040") == matching
+        assert await all_of(ui, "of=web&find=CALM%2040") == matching
 
 
 async def test_rows_name_their_tasks_once_and_long_lines_are_cut(tmp_path: Path) -> None:
     lines = [line(1, 2_000, "a"), line(2, 3_000, "b", stream="stderr"), line(1, 4_000, "é" * 9_000)]
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        page.manager.played.logs = lines
-        answer = await page("GET", "/api/logs?of=web")
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = lines
+        answer = await ui("GET", "/api/logs?of=web")
         assert answer["tasks"] == [["t1", "web", 1, "n1"], ["t2", "web", 2, "n1"]]
         assert answer["rows"][:8] == [0, SECOND * 10**6 + 2, 0, "a", 1, SECOND * 10**6 + 3, 1, "b"]
         assert answer["rows"][11].startswith("é" * 8192 + " … (808 more")
@@ -102,9 +102,9 @@ async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
 ) -> None:
     monkeypatch.setattr(logs, "MAX_BATCH", 50)
     lines = [line(1, number * 1_000, str(number)) for number in range(1_500)]
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        page.manager.played.logs = lines
-        async with page.http.ws_connect("/api/logs/follow?of=web", headers={"Origin": page.origin}) as socket:
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = lines
+        async with ui.http.ws_connect("/api/logs/follow?of=web", headers={"Origin": ui.origin}) as socket:
             found: list[str] = []
             for _ in range(4):
                 found += texts(await socket.receive_json(timeout=10))
@@ -120,18 +120,18 @@ async def test_a_browser_that_does_not_acknowledge_pauses_the_stream(
 
 async def test_the_download_equals_the_commands_output(tmp_path: Path) -> None:
     lines = [line(1, 2_000, "a <b>"), line(2, 3_000, "b" * 9_000)]
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        page.manager.played.logs = lines
-        text = await page("GET", "/api/logs/file?of=web")
-        printed = await asyncio.to_thread(page.manager, "logs", "-t", "web")
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.logs = lines
+        text = await ui("GET", "/api/logs/file?of=web")
+        printed = await asyncio.to_thread(ui.manager, "logs", "-t", "web")
         assert text == printed.stdout
-        assert "b" * 9_000 not in await page("GET", "/api/logs/file?of=web&find=A%20<")
+        assert "b" * 9_000 not in await ui("GET", "/api/logs/file?of=web&find=A%20<")
 
 
 async def test_an_unknown_source_or_invalid_time_is_an_error(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path, *OBJECTS) as page:
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
         assert (
             "no such task or service: wep (did you mean"
-            in (await page("GET", "/api/logs?of=wep", status=404))["error"]
+            in (await ui("GET", "/api/logs?of=wep", status=404))["error"]
         )
-        assert "seconds" in (await page("GET", "/api/logs?before=x", status=400))["error"]
+        assert "seconds" in (await ui("GET", "/api/logs?before=x", status=400))["error"]

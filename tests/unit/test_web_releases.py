@@ -18,51 +18,51 @@ async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_
     web = service(image="app", volumes=["./static:/static"], configs=["logo"])
     write(project, {"web": web, "tool": service(profiles=["tools"])}, configs={"logo": {"file": "logo.png"}})
     monkeypatch.setenv("SIZE", "large")
-    async with web_client_over(tmp_path, *NODES, live=True) as page:
-        page.manager.played.answers["image.resolve"] = {"pinned": pinned(1), "created": 1.0}
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        ui.manager.played.answers["image.resolve"] = {"pinned": pinned(1), "created": 1.0}
         options = ("-c", "compose.yml", "-c", "more.yml", "--env-file", "../prod.env", "--profile", "tools")
-        await asyncio.to_thread(page.manager, "stack", "deploy", "-d", *options, "shop")
-        before = specs(page.manager)
-        page.manager.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 2.0}
+        await asyncio.to_thread(ui.manager, "stack", "deploy", "-d", *options, "shop")
+        before = specs(ui.manager)
+        ui.manager.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 2.0}
         monkeypatch.delenv("SIZE")
         body = {
-            **await page("GET", "/api/stacks/shop/files"),
+            **await ui("GET", "/api/stacks/shop/files"),
             "stack": "shop",
             "resolve": False,
             "prune": True,
         }
-        assert (await page("POST", "/api/compose/deploy", body))["actions"] == []
-        assert specs(page.manager) == before
-        assert len((await page("GET", "/api/stacks/shop/revisions"))["revisions"]) == 1
+        assert (await ui("POST", "/api/compose/deploy", body))["actions"] == []
+        assert specs(ui.manager) == before
+        assert len((await ui("GET", "/api/stacks/shop/revisions"))["revisions"]) == 1
 
         del body["files"]["project/logo.png"]  # still on this machine, where it must not be read
-        assert (await page("POST", "/api/compose/check", body))["missing"] == ["project/logo.png"]
+        assert (await ui("POST", "/api/compose/check", body))["missing"] == ["project/logo.png"]
         body["files"]["project/more.yml"] = "services: {web: {colour: red}}"
-        assert (await page("POST", "/api/compose/check", body))["problems"][0]["file"] == "project/more.yml"
+        assert (await ui("POST", "/api/compose/check", body))["problems"][0]["file"] == "project/more.yml"
         for origin in (
             5,
             {"root": "/"},
             {**body["origin"], "compose_files": ["../x"]},
             {**body["origin"], "variables": []},
         ):
-            await page("POST", "/api/compose/check", {**body, "origin": origin}, status=400)
+            await ui("POST", "/api/compose/check", {**body, "origin": origin}, status=400)
 
 
 async def test_revisions_that_do_not_exist_are_refused(tmp_path):
-    async with web_client_over(tmp_path, *NODES, live=True) as page:
-        assert (await page("GET", "/api/stacks/shop/revisions"))["revisions"] == []
-        await page("GET", "/api/stacks/shop/files", status=404)
-        await page("POST", "/api/stacks/shop/revisions/1/rollback", {}, status=404)
+    async with web_client_over(tmp_path, *NODES, live=True) as ui:
+        assert (await ui("GET", "/api/stacks/shop/revisions"))["revisions"] == []
+        await ui("GET", "/api/stacks/shop/files", status=404)
+        await ui("POST", "/api/stacks/shop/revisions/1/rollback", {}, status=404)
         for number in ("0", "x", "9" * 30):
-            await page("GET", f"/api/stacks/shop/revisions/{number}/diff", status=400)
+            await ui("GET", f"/api/stacks/shop/revisions/{number}/diff", status=400)
 
 
 async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, project):
-    async with web_client_over(tmp_path, *NODES, GitSource(id="shop", revision=2), live=True) as page:
+    async with web_client_over(tmp_path, *NODES, GitSource(id="shop", revision=2), live=True) as ui:
 
         async def after(*command: str) -> str:
-            await asyncio.to_thread(page.manager, "stack", *command)
-            return (await page("GET", "/api/repositories"))[0]["outcome"]
+            await asyncio.to_thread(ui.manager, "stack", *command)
+            return (await ui("GET", "/api/repositories"))[0]["outcome"]
 
         for version in (1, 2):
             write(project, {"web": service(version)})
@@ -70,4 +70,4 @@ async def test_a_repository_shows_what_became_of_its_last_commit(tmp_path, proje
         assert outcome == "deploying"
         assert await after("rollback", "-d", "-q", "shop", "1") == "rolled back"
         assert await after("deploy", "-d", "shop") == "replaced"
-        await page("POST", "/api/stacks/shop/repository/disconnect", {}, status=404)
+        await ui("POST", "/api/stacks/shop/repository/disconnect", {}, status=404)

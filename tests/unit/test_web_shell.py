@@ -23,32 +23,32 @@ OBJECTS = (
 
 
 async def test_a_shell_is_a_terminal_in_a_running_task(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        page.manager.played.exec_code = 3
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        ui.manager.played.exec_code = 3
         path = "/api/shell/t1?command=" + "ash+-c+'echo+a+b'"
-        async with page.http.ws_connect(path, headers={"Origin": page.origin}) as socket:
+        async with ui.http.ws_connect(path, headers={"Origin": ui.origin}) as socket:
             assert await socket.receive_bytes(timeout=10) == b"out\n"
             assert await socket.receive_bytes(timeout=10) == b"err\n"
             assert await socket.receive_json(timeout=10) == {"exit": 3}
             assert (await socket.receive(timeout=10)).type is WSMsgType.CLOSE
-        (start,) = page.manager.played.execs
+        (start,) = ui.manager.played.execs
         assert (start.task, start.argv, start.tty, start.stdin) == (
             "t1",
             ("ash", "-c", "echo a b"),
             True,
             True,
         )
-        assert "running" in (await page("GET", "/api/shell/t2", status=409))["error"]
-        assert "quotation" in (await page("GET", "/api/shell/t1?command='", status=400))["error"]
+        assert "running" in (await ui("GET", "/api/shell/t2", status=409))["error"]
+        assert "quotation" in (await ui("GET", "/api/shell/t1?command='", status=400))["error"]
 
 
 async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        async with page.http.get("/terminal") as response:
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        async with ui.http.get("/terminal") as response:
             policy = response.headers["Content-Security-Policy"]
         assert "frame-ancestors 'self'" in policy
         assert "script-src 'self';" in policy
-        async with page.http.get("/shell/t1") as response:
+        async with ui.http.get("/shell/t1") as response:
             policy = response.headers["Content-Security-Policy"]
         assert "frame-ancestors 'none'" in policy
         assert "unsafe" not in policy
@@ -57,8 +57,8 @@ async def test_the_terminal_frame_can_be_embedded_only_by_the_web_ui(tmp_path: P
 async def test_the_terminal_library_is_served_from_its_package_or_reported_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with web_client_over(tmp_path, *OBJECTS) as page:
-        assert "xterm" in await page("GET", "/terminal/library.js")
-        assert ".xterm" in await page("GET", "/terminal/library.css")
+    async with web_client_over(tmp_path, *OBJECTS) as ui:
+        assert "xterm" in await ui("GET", "/terminal/library.js")
+        assert ".xterm" in await ui("GET", "/terminal/library.css")
         monkeypatch.setattr(terminal, "LIBRARY", "no_such_package")
-        assert "pip install" in (await page("GET", "/terminal/library.js", status=404))["error"]
+        assert "pip install" in (await ui("GET", "/terminal/library.js", status=404))["error"]

@@ -95,17 +95,15 @@ def test_changes_are_described_in_text(objects: list, expected: list[str | None]
 
 
 async def test_past_events_come_first_and_then_live_ones(tmp_path: Path) -> None:
-    async with web_client_over(tmp_path, NODE) as page:
-        await page("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": FILE}, "resolve": False})
-        async with page.http.ws_connect("/api/events", headers={"Origin": page.origin}) as socket:
+    async with web_client_over(tmp_path, NODE) as ui:
+        await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": FILE}, "resolve": False})
+        async with ui.http.ws_connect("/api/events", headers={"Origin": ui.origin}) as socket:
             found = (await socket.receive_json(timeout=10))["events"]
             assert ["shop_a", "was created: x:1", ["shop"]] in [
                 [e["name"], e["said"], e["about"]] for e in found
             ]
             more = FILE.replace("x:1", "x:2")
-            await page(
-                "POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": more}, "resolve": False}
-            )
+            await ui("POST", "/api/compose/deploy", {"stack": "shop", "files": {"c": more}, "resolve": False})
             found = (await socket.receive_json(timeout=10))["events"]
             assert "image x:1 → x:2" in found[0]["said"]
 

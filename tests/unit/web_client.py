@@ -21,7 +21,7 @@ from web.auth import TokenAuth
 
 @dataclass
 class WebClient:
-    """`await page("GET", "/api/session")` returns the response's JSON. An error fails the test unless `status` expects
+    """`await ui("GET", "/api/session")` returns the response's JSON. An error fails the test unless `status` expects
     it."""
 
     manager: CliManager
@@ -56,7 +56,7 @@ async def web_client_over(
             auth = TokenAuth(client, "ann")
             server = TestServer(application(auth, SystemClock()))
             async with TestClient(server) as http:
-                page = WebClient(manager, http, auth)
+                ui = WebClient(manager, http, auth)
                 if signed_in:
-                    await page("POST", "/api/session", {"token": auth.token()})
-                yield page
+                    await ui("POST", "/api/session", {"token": auth.token()})
+                yield ui

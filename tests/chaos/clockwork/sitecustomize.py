@@ -1,5 +1,8 @@
-"""On the path of processes that run under libfaketime: with its monotonic clock left alone, libfaketime 0.9.10 breaks
-the system call that Python's time.sleep makes (EINVAL), so sleep by select, which it does not touch."""
+"""Replaces time.sleep in processes that run under libfaketime.
+
+When it does not fake the monotonic clock, libfaketime 0.9.10 breaks the system call behind time.sleep (EINVAL). It does
+not affect select, which is used instead.
+"""
 
 import select
 import time

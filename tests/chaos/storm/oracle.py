@@ -1,4 +1,5 @@
-"""Judges the storm without pyswarm's help: by the services' answers and the machines' processes and disks."""
+"""Checks the storm's results independently of pyswarm, from the services' responses and the machines' processes and
+disks."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster
 
 DISK_MIB = 2000
-"""MiB of each worker."""
+"""The size of each worker's disk."""
 TIMEOUT = 300.0
 """Seconds. A node whose agent was stopped counts as down only after three minutes."""
 
@@ -250,7 +250,7 @@ class Storm:
                 assert stated >= promised, f"{name} failed over to an older copy than the one reported"
                 ledger.forget([number for number, at in self._missing(ledger).items() if at >= stated])
 
-    # ------------------------------------------------------------------------------ looking
+    # ------------------------------------------------------------------------------ inspecting and waiting
 
     def _volume(self, name: str) -> Volume:
         return self._swarm.ask(lambda client: client.get(Volume, name))

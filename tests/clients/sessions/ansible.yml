@@ -1,6 +1,6 @@
-# A day with Ansible's community.docker: what a host is to have is written down, and played again and again.
-# Wants docker_host, port (free), folder (an empty one) and the image busybox in the engine. Played twice, the second time
-# nothing may change; tags tell which tasks: have (a few of them: short), look, away.
+# A session of Ansible's community.docker: a playbook that declares a host's objects, and is run repeatedly.
+# Needs docker_host, port (free), folder (an empty one) and the image busybox in the engine. On the second run
+# nothing may change; tags select the tasks: have (a few of them: short), look, away.
 - hosts: localhost
   gather_facts: false
   module_defaults:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A day of `docker build` with buildx: Dockerfiles as people write them today, and what is in their images.
-# Wants DOCKER_HOST, the image `busybox` in the engine and an empty working folder.
+# A session of `docker build` with buildx: builds typical current Dockerfiles, and prints their images' content.
+# Needs DOCKER_HOST, the image `busybox` in the engine and an empty working folder.
 . "$(dirname "$0")/cli_functions.sh"
 umask 022
 

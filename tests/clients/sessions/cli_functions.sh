@@ -1,7 +1,7 @@
-# What the days of docker's command line share: a command is printed with its answer.
+# Shell functions for the sessions of Docker's CLI.
 export LC_ALL=C
 
-d() { # a command, what it says (errors too) and how it ends
+d() { # prints a command, its output and errors, and its exit code
     echo "\$ docker $*"
     docker "$@" 2>&1 </dev/null; local code=$?
     [ $code = 0 ] || echo "(exit $code)"

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# A day with docker compose's plugin: a project is built, started, looked at, changed, scaled and taken down.
-# Wants DOCKER_HOST, docker with the plugin, the image `busybox` in the engine, PORT (free) and an empty working folder.
+# A session of the docker compose plugin: a project is built, started, inspected, changed, scaled and taken down.
+# Needs DOCKER_HOST, docker with the plugin, the image `busybox` in the engine, PORT (free) and an empty working folder.
 set -u
 export LC_ALL=C COMPOSE_PROJECT_NAME=day COMPOSE_ANSI=never COMPOSE_PROGRESS=plain
 
-c() { # a command, what it says and how it ends
+c() { # prints a command, its output and its exit code
     echo "\$ docker compose $*"
     docker compose "$@" 2>/dev/null </dev/null; local code=$?
     [ $code = 0 ] || echo "(exit $code)"
 }
-told() { # the same, for what is told of each container, in an order of its own
+progress() { # prints a command and its progress lines, sorted because their order varies
     echo "\$ docker compose $*"
     docker compose "$@" 2>&1 </dev/null | grep -E '^ *(Container|Network|Volume|Image|Error)|: ' | grep -vE '^#|Waiting|Starting|Creating|Stopping|Removing|Recreate$|Building|Healthy' \
         | sed -E 's/[0-9.]+s *$//; s/^ +//; s/ +$//' | sort -u
@@ -70,7 +70,7 @@ END
 part "Morning: up"
 c config --services | sort
 c build -q
-told up -d --wait
+progress up -d --wait
 c ps --format '{{.Service}} {{.State}} {{.Health}} {{.Ports}}' | sort
 c ps -a --format '{{.Name}} {{.State}} {{.ExitCode}}' | sort
 wget -qO- "http://127.0.0.1:$PORT/"
@@ -87,14 +87,14 @@ docker network inspect day_back --format '{{.Internal}} {{json .Labels}}' | sed 
 docker volume inspect day_data --format '{{json .Labels}}' | sed 's/"com.docker.compose.config-hash":"[0-9a-f]*"/HASH/'
 
 part "Noon: again, and changes"
-told up -d
+progress up -d
 echo "second page" > web/index.html
-told up -d --build --wait
+progress up -d --build --wait
 wget -qO- "http://127.0.0.1:$PORT/"
-COLOUR=red told up -d --build web
+COLOUR=red progress up -d --build web
 c exec -T web cat /colour
 sed -i 's/role: store/role: keeper/' compose.yml
-told up -d --wait
+progress up -d --wait
 docker ps --filter label=role=keeper --format '{{.Names}}'
 c exec -T store cat /data/prepared
 echo copied > file
@@ -104,25 +104,25 @@ c run --rm --no-deps -T -e X=1 prepare sh -c 'echo run $X; hostname | wc -c'
 c run --rm -T web sh -c 'exit 5'
 
 part "Afternoon: stopping, scaling, profiles"
-told pause store
+progress pause store
 c ps --format '{{.Service}} {{.State}}' | sort
-told unpause store
-told restart web
-told stop web
+progress unpause store
+progress restart web
+progress stop web
 c ps -a --format '{{.Service}} {{.State}}' | sort
-told start web
-told kill store
-told --profile more up -d --scale worker=3
+progress start web
+progress kill store
+progress --profile more up -d --scale worker=3
 c --profile more ps worker --format '{{.Name}}' | sort
-told --profile more up -d --scale worker=1
+progress --profile more up -d --scale worker=1
 c --profile more ps worker --format '{{.Name}}' | sort
 c --profile more logs --no-color worker
 c ls --format json | sed 's/"ConfigFiles":"[^"]*"/FILES/'
-told rm -sf store
+progress rm -sf store
 c up nosuch
 
 part "Evening: down"
-told --profile more down -v --rmi local
+progress --profile more down -v --rmi local
 c ps -aq
 docker network ls -q --filter label=com.docker.compose.project=day
 docker volume ls -q --filter label=com.docker.compose.project=day

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# A day with docker's command line: what a developer and an operator type from morning to evening. Every command is
-# printed with its answer, so that two engines can be compared.
-# Wants DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
+# A session of Docker's CLI: the everyday commands of a developer and an operator. Every command is
+# printed with its output, so that two engines can be compared.
+# Needs DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
 set -u
 source "$(dirname "$0")/cli_functions.sh"
 

@@ -1,5 +1,5 @@
-// A day with dockerode: a program that builds, runs, watches, feeds and removes containers, and keeps services.
-// Wants DOCKER_HOST, the image `busybox` in the engine, PORT (free); prints what it was answered.
+// A dockerode session: builds, runs, watches, writes to and removes containers, and manages services.
+// Needs DOCKER_HOST, the image `busybox` in the engine, PORT (free); prints the responses.
 import { createRequire } from "node:module"
 import { PassThrough, Readable } from "node:stream"
 import http from "node:http"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A day with docker's command line on a swarm: secrets, configs, services that are scaled, updated and taken back, a stack.
-# Wants DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
+# A session of Docker's CLI on a swarm: secrets, configs, a stack, and services that are scaled, updated and rolled back.
+# Needs DOCKER_HOST, docker on the PATH, the image `busybox` in the engine, PORT (free) and an empty working folder.
 set -u
 source "$(dirname "$0")/cli_functions.sh"
 

@@ -1,5 +1,5 @@
-// A day with Testcontainers for node: tests make what they need, and leave none of it behind.
-// Wants DOCKER_HOST, the images `busybox` and the reaper's in the engine; prints what was found.
+// A Testcontainers for node session: tests create the containers that they need and leave none behind.
+// Needs DOCKER_HOST, the images `busybox` and the reaper's in the engine; prints the results.
 import { createRequire } from "node:module"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { text } from "node:stream/consumers"
