@@ -27,9 +27,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cli.parsing.values import duration
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
+from pyswarm.docker.time_parsing import duration
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.specs import ServiceMode
