@@ -49,7 +49,7 @@ def prepare(
     pair = authority.issue_node(cluster, node)
     tls_check.check_signed(pair, cluster.root_ca.cert)
     node = trust.issued(node, pki.identity(pair.cert), clock.now())
-    _leave_for_start(config, cluster, pair, [cluster, node, *_networks(ids, clock.now())], sealer)
+    _write_initial_files(config, cluster, pair, [cluster, node, *_networks(ids, clock.now())], sealer)
     return cluster
 
 
@@ -76,7 +76,7 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
         if not isinstance(obj, Cluster):
             records.append(obj)
     fresh = [replace(o, meta=replace(o.meta, version=0)) for o in (cluster, *records)]
-    _leave_for_start(config, cluster, pair, fresh, sealer)
+    _write_initial_files(config, cluster, pair, fresh, sealer)
 
 
 def _make_directories(config: NodeConfig) -> None:
@@ -84,7 +84,7 @@ def _make_directories(config: NodeConfig) -> None:
         (config.state / part).mkdir(mode=0o700, parents=True, exist_ok=True)
 
 
-def _leave_for_start(
+def _write_initial_files(
     config: NodeConfig, cluster: Cluster, pair: pki.KeyPair, records: list[Object], sealer: Sealer
 ) -> None:
     """Write the node's identity, the initial records, and finally the node configuration that activates them."""
@@ -126,10 +126,11 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     """Create a new root CA and a certificate for this manager if its current certificate is no longer trusted: the root
     has expired or cannot sign, or the certificate has expired. The root's key stays on the tmpfs until the manager
-    starts as the only manager and writes it to the store (`take_root`). Raises Fatal if the node's key is locked."""
-    begun = config.state / nodeconfig.FORCE_NEW_CLUSTER
+    starts as the only manager and writes it to the store (`store_new_root`). Raises Fatal if the node's key is
+    locked."""
+    force_marker = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
-    if not begun.exists() and not tls_check.refusal(own, config.cert("ca.pem")):
+    if not force_marker.exists() and not tls_check.handshake_error(own, config.cert("ca.pem")):
         return False
     root, now = pki.create_root(clock.now()), clock.now()
     subject = pki.Subject(config.node_id, "manager", config.cluster_id, (config.advertise_addr,))
@@ -141,7 +142,7 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     return True
 
 
-async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: Clock) -> None:
+async def store_new_root(config: NodeConfig, store: Records, sealer: Sealer, clock: Clock) -> None:
     """Write the root from `replace_lost_root` to the store, if there is one. This invalidates the certificates of all
     other nodes, which must join again."""
     try:

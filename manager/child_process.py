@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pyswarm.concurrency import both
 from pyswarm.host.subprocesses import spawn
 
-KEPT_ERRORS = 4096
+STDERR_TAIL_BYTES = 4096
 """The number of bytes kept from the end of a subprocess's standard error."""
 
 
@@ -30,11 +30,11 @@ async def run(
     timeout: float,
     input: bytes = b"",
     environment: Mapping[str, str] | None = None,
-    most: int = 1 << 20,
+    max_bytes: int = 1 << 20,
 ) -> Finished:
     """Run the command and wait for it to exit. Raises TimeoutError after `timeout`, or TooMuchOutput if it writes more
-    than `most` bytes. In both cases, and when the caller is cancelled, the process and its children are killed. The
-    process is also killed if the manager dies."""
+    than `max_bytes` bytes. In both cases, and when the caller is cancelled, the process and its children are killed.
+    The process is also killed if the manager dies."""
     command = ("setpriv", "--pdeathsig", "KILL", *command)
     async with (
         spawn(*command, stdin=asyncio.subprocess.PIPE, env=environment, umask=0o022, group=True) as process,
@@ -43,21 +43,21 @@ async def run(
         assert process.stdin is not None and process.stdout is not None and process.stderr is not None
         process.stdin.write(input)
         process.stdin.close()
-        output, errors = await both(_all(process.stdout, most), _end(process.stderr))
+        output, errors = await both(_read_all(process.stdout, max_bytes), _read_tail(process.stderr))
         return Finished(await process.wait(), output, errors.decode(errors="replace").strip())
 
 
-async def _all(stream: asyncio.StreamReader, most: int) -> bytes:
+async def _read_all(stream: asyncio.StreamReader, max_bytes: int) -> bytes:
     data = bytearray()
-    while piece := await stream.read(1 << 16):
-        data += piece
-        if len(data) > most:
+    while chunk := await stream.read(1 << 16):
+        data += chunk
+        if len(data) > max_bytes:
             raise TooMuchOutput
     return bytes(data)
 
 
-async def _end(stream: asyncio.StreamReader) -> bytes:
+async def _read_tail(stream: asyncio.StreamReader) -> bytes:
     data = b""
-    while piece := await stream.read(1 << 16):
-        data = (data + piece)[-KEPT_ERRORS:]
+    while chunk := await stream.read(1 << 16):
+        data = (data + chunk)[-STDERR_TAIL_BYTES:]
     return data

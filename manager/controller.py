@@ -34,16 +34,16 @@ T = TypeVar("T")
 MAX_CHANGES = 2_000
 """The maximum number of objects per store transaction. A larger batch of changes is committed in parts of this size,
 with the users' requests first."""
-LOST_MEANWHILE = "this manager lost leadership while the write was in progress: check whether it was applied"
-SHORT_ROUND, LONGEST_PAUSE = 0.005, 0.2
+LEADERSHIP_LOST = "this manager lost leadership while the write was in progress: check whether it was applied"
+SHORT_ROUND, MAX_PAUSE = 0.005, 0.2
 """Two durations in seconds. If an iteration of the control loop blocks the process for longer than the first, the loop
 then pauses for as long as it blocked, but at most for the second. This leaves time for heartbeats, the leader's lease
 and client streams, and lets new requests share the next iteration."""
-RELOAD_PAUSE = 0.2
+RELOAD_RETRY_DELAY = 0.2
 """Seconds between attempts to reach an unresponsive store."""
 UNSETTLED_PAUSE = 0.1
 """Seconds before the control loop's next iteration if the reconcilers still had work left after the last one."""
-LONGEST_WAIT = 10.0
+MAX_SLEEP = 10.0
 """The longest sleep in seconds, so that changes of the system clock are noticed."""
 CLOCK_TOLERANCE = 1.0
 """The largest backward clock step, in seconds, that is handled by waiting for the clock to catch up."""
@@ -101,7 +101,7 @@ class Controller:
         self._in_round = False
         self._closed = False
         self._reload_needed = True
-        self._singly = 0
+        self._unbatched_rounds = 0
         """The number of upcoming loop iterations that handle only one request each, because a batch of requests was too
         large for one transaction."""
         self._stale_in_a_row = 0
@@ -110,30 +110,30 @@ class Controller:
         self._set_forward = set_forward
         self._latest, self._latest_monotonic = 0.0, 0.0
         """The time of the control loop's last iteration, on the wall clock and on the monotonic clock."""
-        self._left_out = 0.0
+        self._clock_jump = 0.0
         """Seconds by which the system clock has jumped forward since the last commit."""
         self._written: dict[tuple[Kind, str], Object] = {}
         """The changes that the current round (iteration of the control loop) has committed so far."""
-        self._asked_by: dict[tuple[Kind, str], str] = {}
+        self._requested_by: dict[tuple[Kind, str], str] = {}
         """The user who requested each change in the control loop's current iteration."""
         self.loaded = asyncio.Event()
         """Set once the state was read from the store for the first time."""
 
-    async def read(self, question: Callable[[View], T]) -> T:
-        """Call the function `question` with the committed cluster state, and return its result. Waits while changes are
+    async def read(self, query: Callable[[View], T]) -> T:
+        """Call the function `query` with the committed cluster state, and return its result. Waits while changes are
         uncommitted or a commit's outcome is unknown, because the in-memory state then differs from the store. Raises
         Deposed once this manager is no longer the leader."""
         while (self._in_round or self._reload_needed) and not self._closed:
             await self._settled.wait()
         if self._closed:
             raise Deposed(NOT_LEADING)
-        return question(self.state.view)
+        return query(self.state.view)
 
-    async def read_latest(self, question: Callable[[View], T]) -> T:
+    async def read_latest(self, query: Callable[[View], T]) -> T:
         """Like `read`, but linearizable: it also confirms that this manager was still the leader, so a manager that
         stalled past its lease does not return stale data. Raises Unavailable."""
-        answer, alone = await self.read(lambda view: (question(view), self._alone()))
-        if self._confirm is not None and not alone:
+        answer, single_manager = await self.read(lambda view: (query(view), self._is_single_manager()))
+        if self._confirm is not None and not single_manager:
             await self._confirm()
         return answer
 
@@ -143,7 +143,7 @@ class Controller:
         while not await self.read(condition):
             await self._settled.wait()
 
-    def _alone(self) -> bool:
+    def _is_single_manager(self) -> bool:
         return self._one_member() and _one_manager(self.state.view)
 
     def observe(self, observer: Observer) -> None:
@@ -170,7 +170,7 @@ class Controller:
                     await self._exclusively(self._reload())
                 await self._exclusively(self._round())
                 if self._busy > SHORT_ROUND:
-                    await asyncio.sleep(min(self._busy, LONGEST_PAUSE))
+                    await asyncio.sleep(min(self._busy, MAX_PAUSE))
                 if self._reload_needed or self._inbox:
                     continue
                 if self._planner.idle:
@@ -190,7 +190,7 @@ class Controller:
         self._publish(0)
         try:
             await work
-            if not self._reload_needed and self._alone():
+            if not self._reload_needed and self._is_single_manager():
                 self._publish(self.state.revision)
         finally:
             self._in_round = False
@@ -202,7 +202,7 @@ class Controller:
 
     async def _wait(self) -> None:
         due = self._planner.timers.next()
-        timeout = LONGEST_WAIT if due is None else min(max(0.0, due - self._clock.now()), LONGEST_WAIT)
+        timeout = MAX_SLEEP if due is None else min(max(0.0, due - self._clock.now()), MAX_SLEEP)
         await within(timeout, self._wakeup.wait())
         self._wakeup.clear()
 
@@ -210,14 +210,14 @@ class Controller:
         """Reload the whole state from the store, and notify the observers of the differences."""
         known = {(kind_of(o), o.id): o for o in self.state.view.objects()}
         if self._stale_in_a_row > 1:
-            await asyncio.sleep(RELOAD_PAUSE)
+            await asyncio.sleep(RELOAD_RETRY_DELAY)
         while True:
             try:
                 listing = await self._store.list()
                 break
             except Unavailable as error:
                 log.warning("the store is unavailable: %s", error)
-                await asyncio.sleep(RELOAD_PAUSE)
+                await asyncio.sleep(RELOAD_RETRY_DELAY)
         self.state.load(listing.objects, listing.revision)
         self._planner.everything()
         self._reload_needed = False
@@ -231,7 +231,7 @@ class Controller:
     async def _round(self) -> None:
         now, started = self._time(), self._clock.monotonic()
         accepted: list[_Request[Any]] = []
-        self._written, self._asked_by = {}, {}
+        self._written, self._requested_by = {}, {}
         try:
             self._accept(accepted, now)
             requested = self.state.staging
@@ -251,9 +251,9 @@ class Controller:
             return
         except BaseException:
             # Leadership was lost during the commit. Only the next leader knows whether it was applied.
-            self._failed(accepted, Unavailable(LOST_MEANWHILE))
+            self._failed(accepted, Unavailable(LEADERSHIP_LOST))
             raise
-        self._stale_in_a_row, self._left_out = 0, 0.0
+        self._stale_in_a_row, self._clock_jump = 0, 0.0
         self._succeeded(accepted)
 
     def _time(self) -> float:
@@ -267,24 +267,24 @@ class Controller:
             self._planner.everything()
             self._latest = now
         elif self._latest and gone - (running - self._latest_monotonic) > CLOCK_TOLERANCE:
-            self._left_out += gone - (running - self._latest_monotonic)
-            log.warning("this machine's clock was set forward by %.0f s", self._left_out)
+            self._clock_jump += gone - (running - self._latest_monotonic)
+            log.warning("this machine's clock was set forward by %.0f s", self._clock_jump)
         self._latest, self._latest_monotonic = max(now, self._latest), running
         return self._latest
 
     def _compensate_clock_jump(self, now: float) -> None:
         """Extend pending waits after the clock jumped forward, so that they are not cut short."""
-        if self._left_out and self._set_forward is not None:
+        if self._clock_jump and self._set_forward is not None:
             transaction = Transaction(self.state, now)
-            self._set_forward(transaction, self._left_out)
+            self._set_forward(transaction, self._clock_jump)
             self._planner.note(transaction.changes)
 
     def _accept(self, accepted: list[_Request[Any]], now: float) -> None:
         """Stage as many waiting requests as fit in one transaction. The rest wait for the control loop's next
         iteration."""
-        most = 1 if self._singly else len(self._inbox)
-        self._singly = max(0, self._singly - 1)
-        while self._inbox and len(accepted) < most and self.state.staging < MAX_CHANGES:
+        limit = 1 if self._unbatched_rounds else len(self._inbox)
+        self._unbatched_rounds = max(0, self._unbatched_rounds - 1)
+        while self._inbox and len(accepted) < limit and self.state.staging < MAX_CHANGES:
             request = self._inbox.popleft()
             if self._stage(request, now):
                 accepted.append(request)
@@ -306,7 +306,7 @@ class Controller:
             self._stale_in_a_row += 1
             self._requeue(accepted, error)
         elif isinstance(error, CommitTooLarge) and len(accepted) > 1:
-            self._singly = len(accepted)
+            self._unbatched_rounds = len(accepted)
             self._inbox.extendleft(reversed(accepted))
         elif isinstance(error, CommitTooLarge):
             for request in accepted:
@@ -346,7 +346,7 @@ class Controller:
             return False
         self._planner.note(transaction.changes)
         if transaction.by:
-            self._asked_by |= {(kind_of(c.obj), c.obj.id): transaction.by for c in transaction.changes}
+            self._requested_by |= {(kind_of(c.obj), c.obj.id): transaction.by for c in transaction.changes}
         return True
 
     async def _commit(self, requested: int) -> None:
@@ -357,17 +357,17 @@ class Controller:
         if not changes:
             self.state.rollback()
             return
-        whole = sum(index < requested for index, _ in changes)
-        revision = await self._write([change for _, change in changes], whole)
+        atomic_count = sum(index < requested for index, _ in changes)
+        revision = await self._write([change for _, change in changes], atomic_count)
         final = self._written
         self.state.settle([*_untouched(staged, final), *final.values()], revision)
-        committed = [changed for row in staged if (changed := _final(row, final, self._asked_by))]
+        committed = [changed for row in staged if (changed := _final(row, final, self._requested_by))]
         self._notify_observers(revision, committed)
 
-    async def _write(self, changes: Sequence[Change], whole: int) -> int:
-        """Commit the changes in as few transactions as possible. The first transaction holds at least the first `whole`
-        changes."""
-        first = max(whole, MAX_CHANGES)
+    async def _write(self, changes: Sequence[Change], atomic_count: int) -> int:
+        """Commit the changes in as few transactions as possible. The first transaction holds at least the first
+        `atomic_count` changes."""
+        first = max(atomic_count, MAX_CHANGES)
         starts = [0, *range(first, len(changes), MAX_CHANGES)]
         parts = deque(
             changes[start:end] for start, end in zip(starts, [*starts[1:], len(changes)], strict=True)
@@ -378,12 +378,12 @@ class Controller:
             try:
                 revision = await self._store.commit(part, self._fence)
             except CommitTooLarge:
-                cut = len(part) // 2 if not whole else whole if whole < len(part) else 0
+                cut = len(part) // 2 if not atomic_count else atomic_count if atomic_count < len(part) else 0
                 if not cut:
                     raise
                 parts.extendleft((part[cut:], part[:cut]))
                 continue
-            whole = 0
+            atomic_count = 0
             for change in part:
                 if isinstance(change, Put):
                     obj = with_version(change.obj, revision)
@@ -423,12 +423,12 @@ def _change(before: Object | None, after: Object | None) -> Change | None:
     version = before.meta.version if before is not None else 0
     if after is None:
         return Delete(before) if before is not None else None
-    if before is not None and _same_but_meta(before, after):
+    if before is not None and _same_except_meta(before, after):
         return None
     return Put(with_version(after, version))
 
 
-def _same_but_meta(one: Object, other: Object) -> bool:
+def _same_except_meta(one: Object, other: Object) -> bool:
     """Return whether the objects differ only in metadata, so that nothing needs writing. An `updated_at` that moved
     backwards does count as a change (see `orchestrator.clock_skew`)."""
     return one is other or (

@@ -12,13 +12,13 @@ from collections.abc import Sequence
 
 from manager.state import Changed
 
-EVERY = 5_000
+CHANGES_PER_COLLECTION = 5_000
 """The number of object changes between two garbage collections."""
 THRESHOLDS = (10_000, 20, 1_000_000)
 """The arguments of `gc.set_threshold`: collect the youngest generation often and the oldest never."""
 
 
-class Garbage:
+class GcTuner:
     """Observes the controller's commits, and periodically runs the garbage collector and freezes the surviving objects
     (`gc.freeze`)."""
 
@@ -34,7 +34,7 @@ class Garbage:
     def observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
         self._changes += len(changes)
-        if self._changes >= EVERY:
+        if self._changes >= CHANGES_PER_COLLECTION:
             self._changes = 0
             gc.collect()
             gc.freeze()

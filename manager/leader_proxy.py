@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from manager.control import query
 from manager.control.service import ManagerInfo
-from manager.raft.liveness import Sign, probe
+from manager.raft.liveness import ProbeResult, probe
 from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import (
     METHODS,
@@ -42,7 +42,7 @@ LEADER_GONE = (
     "retry if necessary"
 )
 FORWARD_TIMEOUT = 300.0
-FOR_CALLER = frozenset({"CA", "Raft"})
+FORWARDED_SERVICES = frozenset({"CA", "Raft"})
 """The gRPC services whose calls from nodes are forwarded to the leader, with the caller's identity, instead of being
 redirected."""
 READS = frozenset({"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA"})
@@ -51,7 +51,7 @@ READ_ONLY_REQUESTS = (RotateRequest(), UnlockKeyRequest())
 """Read-only requests to methods that can also write."""
 
 
-class _Moved(Unavailable):
+class _LeaderChanged(Unavailable):
     """Leadership moved to another manager during the call."""
 
 
@@ -74,7 +74,7 @@ class LeaderProxy:
         self._info = info
         self._handler: object | None = None
         self._streams: set[asyncio.Task[None]] = set()
-        self._handed: set[asyncio.Task[None]] = set()
+        self._forwarded_streams: set[asyncio.Task[None]] = set()
         """The streams that are being forwarded from the leader."""
         self._moved = asyncio.Event()
         """Set when the manager that calls were forwarded to stops being the leader."""
@@ -126,7 +126,7 @@ class LeaderProxy:
         """Abort the calls that were forwarded to the previous leader, which may be unreachable."""
         self._moved.set()
         self._moved = asyncio.Event()
-        for stream in self._handed:
+        for stream in self._forwarded_streams:
             stream.cancel()
         if self._stub is not None:
             self._close(self._stub)
@@ -164,51 +164,56 @@ class LeaderProxy:
                 try:
                     if handler is not None:
                         return await getattr(handler, snake(method.name))(request, peer)
-                    return self._with_own_info(await self._forward(method, self._here(request), peer))
+                    return self._with_own_info(await self._forward(method, self._resolve_self(request), peer))
                 except Unavailable as error:
-                    leader_changed = isinstance(error, _Moved | Deposed)
-                    if leader_changed and _reads(method, request) and not peer.forwarded:
-                        await self._changed(handler)
+                    leader_changed = isinstance(error, _LeaderChanged | Deposed)
+                    if leader_changed and _is_read_only(method, request) and not peer.forwarded:
+                        await self._wait_unregistered(handler)
                     elif leader_changed or handler is not None:
                         raise self._with_etcd_failure(error) from None
-                    elif await asyncio.to_thread(probe, address or "") is Sign.ANSWERED:
+                    elif await asyncio.to_thread(probe, address or "") is ProbeResult.ANSWERED:
                         raise
-                    elif not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):
+                    elif not _is_read_only(method, request) or not await within(ELECTION_WAIT, moved.wait()):
                         raise Unavailable(
                             f"the last leader, manager {address}, is unreachable ({error}): {NO_LEADER}"
                         ) from None
 
         return call
 
-    async def _changed(self, handler: object | None) -> None:
+    async def _wait_unregistered(self, handler: object | None) -> None:
         """Wait briefly until the local `handler`, which has just reported that this manager lost leadership, is
         unregistered."""
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
     async def _forward(self, method: Method, request: object, peer: Peer) -> Any:
-        """Forward a call and return the leader's response. Raises _Moved if it loses leadership before responding."""
+        """Forward a call and return the leader's response. Raises _LeaderChanged if it loses leadership before
+        responding."""
         assert self._stub is not None
-        asked = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
-        async with run_concurrently(asked, self._moved.wait()) as (answer, moved):
+        pending = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
+        async with run_concurrently(pending, self._moved.wait()) as (answer, moved):
             await until_first(answer, moved)
             if moved.done() or answer.cancelled():
-                raise _Moved(LEADER_GONE)
+                raise _LeaderChanged(LEADER_GONE)
             return answer.result()
 
     def _streaming(self, method: Method) -> Callable[..., AsyncIterator[Any]]:
         async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
             handler = await self._target(method, peer)
             if handler is not None:
-                stream = until_cut(getattr(handler, snake(method.name))(request, peer), self._streams, _lost)
+                stream = until_cut(
+                    getattr(handler, snake(method.name))(request, peer), self._streams, _leader_lost_error
+                )
             elif method.client_stream:
                 assert self._stub is not None
-                theirs = self._stub.duplex(_name(method), self._all_here(request), origin=peer)
-                stream = until_cut(theirs, self._handed, _lost)
+                upstream = self._stub.duplex(_name(method), self._resolve_self_in_all(request), origin=peer)
+                stream = until_cut(upstream, self._forwarded_streams, _leader_lost_error)
             else:
                 assert self._stub is not None
-                theirs = self._stub.stream(_name(method), request, origin=peer)
-                stream = until_cut(cast("AsyncGenerator[Any, None]", theirs), self._handed, _lost)
+                upstream = self._stub.stream(_name(method), request, origin=peer)
+                stream = until_cut(
+                    cast("AsyncGenerator[Any, None]", upstream), self._forwarded_streams, _leader_lost_error
+                )
             async with contextlib.aclosing(stream) as messages:
                 async for message in messages:
                     yield message
@@ -217,7 +222,7 @@ class LeaderProxy:
 
     # ------------------------------------------------------------------------------ the manager that is asked
 
-    def _here(self, request: object) -> object:
+    def _resolve_self(self, request: object) -> object:
         """Replace references to "this node" in a request with this manager's id, so that forwarding does not change
         their meaning."""
         if self._info is None:
@@ -226,15 +231,15 @@ class LeaderProxy:
             case GetRequest(kind="node", ref="self"):
                 return replace(request, ref=self._info.node_id)
             case ListRequest():
-                return replace(request, filters=query.here(request.filters, self._info.node_id))
+                return replace(request, filters=query.resolve_self(request.filters, self._info.node_id))
             case NodeCommand(node="") if request.verb:
                 return replace(request, node=self._info.node_id)
             case _:
                 return request
 
-    async def _all_here(self, requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
+    async def _resolve_self_in_all(self, requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
         async for request in requests:
-            yield self._here(request)
+            yield self._resolve_self(request)
 
     def _with_own_info(self, answer: Any) -> Any:
         """Rewrite the leader's InfoResponse to describe this manager."""
@@ -253,18 +258,18 @@ class LeaderProxy:
         )
 
 
-def _lost() -> Unavailable:
+def _leader_lost_error() -> Unavailable:
     return Unavailable(NOT_LEADING)
 
 
-def _reads(method: Method, request: object) -> bool:
+def _is_read_only(method: Method, request: object) -> bool:
     return method.name in READS or request in READ_ONLY_REQUESTS
 
 
 def forwardable(method: Method) -> bool:
     """Return whether a call may be forwarded: user requests, and CA and Raft calls (which carry the caller's identity).
     Agents must connect to the leader directly."""
-    return method.service in FOR_CALLER or bool(method.roles & {"admin", "anyone"})
+    return method.service in FORWARDED_SERVICES or bool(method.roles & {"admin", "anyone"})
 
 
 def _name(method: Method) -> str:

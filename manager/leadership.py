@@ -22,9 +22,9 @@ from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.image_prefetch import ImagePrefetch
 from manager.dispatcher.machines import MachineProber
-from manager.dispatcher.records import still_down
+from manager.dispatcher.records import shift_down_times
 from manager.dispatcher.service import Dispatcher
-from manager.gc_tuning import Garbage
+from manager.gc_tuning import GcTuner
 from manager.keys import trust
 from manager.keys.ca import Authority, CAService
 from manager.keys.sealer import Sealer
@@ -33,7 +33,7 @@ from manager.notifications.delivery import Delivery
 from manager.notifications.watcher import Watcher
 from manager.orchestrator import Meter, reconcilers
 from manager.planner import Transaction
-from manager.raft.liveness import answering
+from manager.raft.liveness import responding_hosts
 from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
 from manager.scheduler.scheduler import Scheduler
@@ -53,7 +53,7 @@ log = logging.getLogger(__name__)
 LEASE = 3.0
 """The minimum seconds for which an unresponsive leader keeps its leadership, which allows for stalls on a busy machine.
 A leader that is really gone loses it sooner (`manager.raft.liveness`)."""
-LONE_LEASE = 30.0
+SINGLE_MANAGER_LEASE = 30.0
 """The duration of the leadership lease while the cluster has only one manager. It is longer than usual, because
 renewing the lease is the largest cost of an idle manager."""
 
@@ -120,7 +120,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     remove it from the Raft group. Raises any error that made leading impossible."""
     resigned = False
     meter, proxies = Meter(), dict[str, ProxyReport]()
-    deciding = (
+    all_reconcilers = (
         *(timed(each, {"plan": "orchestration"}) for each in reconcilers(meter, proxies)),
         timed(Allocator(context.excluded_subnets), {"plan": "allocation"}),
         timed(Scheduler(), {"plan": "scheduling"}),
@@ -129,11 +129,11 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     controller = Controller(
         store,
         State(context.ids),
-        deciding,
+        all_reconcilers,
         context.clock,
         leadership.fence,
         leadership.confirm,
-        still_down,
+        shift_down_times,
         leadership.one_member,
         context.publish,
     )
@@ -148,7 +148,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         context.ids,
         info.managers,
         context.sealer.open,
-        answering,
+        responding_hosts,
         context.docker_socket,
     )
     meter.stats, dispatcher.proxies = dispatcher.stats, proxies
@@ -164,13 +164,13 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         async with asyncio.TaskGroup() as group:
             group.create_task(controller.run())
             await controller.loaded.wait()
-            garbage = Garbage()
+            garbage = GcTuner()
             garbage.start()
             controller.observe(garbage.observe)
             await controller.submit(lambda tx: _announce(tx, context.info.node_id))
             group.create_task(dispatcher.watch_heartbeats())
             group.create_task(ImagePrefetch(controller, broker).run())
-            group.create_task(MachineProber(controller, answering).run())
+            group.create_task(MachineProber(controller, responding_hosts).run())
             locks = Locks(asyncio.Lock)
             for part in (VolumeMover, VolumeReplicator, BackupScheduler):
                 group.create_task(
@@ -184,7 +184,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(watcher.run())
             group.create_task(Delivery(controller, context.clock, context.sealer.open).run())
             group.create_task(roles.run())
-            controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
+            controller.observe(lambda revision, changes: _notify_role_changes(roles, changes))
             guard = Guard(control, controller, context.clock)
             for name, handler in {
                 "Dispatcher": dispatcher,
@@ -236,23 +236,29 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
     async def write(changed: Sequence[Node]) -> None:
         await controller.submit(lambda tx: _note_members(tx, changed))
 
-    async def alone(only: bool) -> None:
-        await leadership.outlast(LONE_LEASE if only else LEASE)
+    async def set_single_manager(only: bool) -> None:
+        await leadership.set_lease_ttl(SINGLE_MANAGER_LEASE if only else LEASE)
 
     own = context.info.node_id if context.may_resign else ""
     return RoleManager(
-        context.membership, nodes, write, lambda: context.sealer.keys, context.clock, own=own, alone=alone
+        context.membership,
+        nodes,
+        write,
+        lambda: context.sealer.keys,
+        context.clock,
+        own=own,
+        on_single_manager=set_single_manager,
     )
 
 
-def _roles_noticed(roles: RoleManager, changes: Sequence[Changed]) -> None:
+def _notify_role_changes(roles: RoleManager, changes: Sequence[Changed]) -> None:
     """Notify the RoleManager of nodes that were added, removed or given another role."""
 
     def role(obj: Object | None) -> str:
         return obj.spec.role if isinstance(obj, Node) else ""
 
     if any(role(changed.before) != role(changed.after) for changed in changes):
-        roles.noticed()
+        roles.check_soon()
 
 
 def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
@@ -269,17 +275,17 @@ def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
         )
 
 
-def _merged(now: ManagerStatus | None, seen: ManagerStatus | None) -> ManagerStatus | None:
+def _merged(current: ManagerStatus | None, observed: ManagerStatus | None) -> ManagerStatus | None:
     """Merge the observed health into the current manager status."""
-    if now is None or seen is None:
-        return seen
+    if current is None or observed is None:
+        return observed
     return replace(
-        now,
-        addr=seen.addr or now.addr,
-        api=seen.api or now.api,
-        raft_id=seen.raft_id,
-        etcd_version=seen.etcd_version,
-        reachability=seen.reachability,
+        current,
+        addr=observed.addr or current.addr,
+        api=observed.api or current.api,
+        raft_id=observed.raft_id,
+        etcd_version=observed.etcd_version,
+        reachability=observed.reachability,
     )
 
 

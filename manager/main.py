@@ -37,8 +37,8 @@ from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
-from manager.raft.versions import shown
-from manager.raft.voting import ask, etcd_config, has_others, joined, others
+from manager.raft.versions import version_text
+from manager.raft.voting import etcd_config, has_others, joined, manager_caller, other_managers
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
@@ -69,9 +69,9 @@ from pyswarm.transport.rpc import (
 
 log = logging.getLogger(__name__)
 
-TURN = "/pyswarm-turn"
+RESTART_QUEUE_KEY = "/pyswarm-turn"
 """The etcd key under which managers queue to restart their etcd one at a time."""
-TURN_WAIT = 30.0
+RESTART_WAIT = 30.0
 """Seconds that a manager waits for all others to be up before it restarts its etcd."""
 STORE_RETRY = 0.5
 """Seconds between attempts to read an unresponsive store."""
@@ -112,7 +112,7 @@ class Manager:
         return self._config.api_address
 
     @property
-    def _alone(self) -> Path:
+    def _force_new_cluster_marker(self) -> Path:
         """The marker file that makes this manager the only one (`init --force-new-cluster`)."""
         return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
 
@@ -127,17 +127,17 @@ class Manager:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         _, version = await find_etcd()
-        self._raft_version = f"etcd {shown(version)}"
+        self._raft_version = f"etcd {version_text(version)}"
         try:
             async with asyncio.TaskGroup() as group:
-                keeping = group.create_task(self._keep_place())
+                membership_watch = group.create_task(self._watch_membership())
                 watching = group.create_task(restart_after_thread_exhaustion())
                 if self._etcd.pid is None:
-                    await self._etcd.start(force_new_cluster=self._alone.exists())
+                    await self._etcd.start(force_new_cluster=self._force_new_cluster_marker.exists())
                 work = group.create_task(self._serve())
                 group.create_task(self._etcd.supervise())
                 await stop.wait()
-                keeping.cancel()
+                membership_watch.cancel()
                 watching.cancel()
                 work.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
@@ -149,9 +149,9 @@ class Manager:
 
     async def _serve(self) -> None:
         await self._wait_ready()
-        if self._alone.exists():
-            await bootstrap.take_root(self._config, self._store, self._sealer, self._clock)
-            self._alone.unlink()
+        if self._force_new_cluster_marker.exists():
+            await bootstrap.store_new_root(self._config, self._store, self._sealer, self._clock)
+            self._force_new_cluster_marker.unlink()
         await self._write_first_records()
         inner = inner_socket(self._config)
         servers = self._servers(inner)
@@ -170,7 +170,7 @@ class Manager:
                 group.create_task(self._follow_cluster())
                 group.create_task(page.run())
                 group.create_task(
-                    follow_certificate(self._config, self._etcd, self._take_certificate, self._restart_etcd)
+                    follow_certificate(self._config, self._etcd, self._use_certificate, self._restart_etcd)
                 )
                 group.create_task(self._membership.follow(self._etcd.config.local_endpoint))
                 group.create_task(
@@ -192,16 +192,16 @@ class Manager:
             await self._etcd.wait_ready()
             await joining.until_voter(self._etcd.config, node_tls(self._config))
         except Unavailable as error:
-            if not others(self._config) or self._alone.exists():
+            if not other_managers(self._config) or self._force_new_cluster_marker.exists():
                 raise
             log.warning("%s", error)
 
-    async def _keep_place(self) -> None:
+    async def _watch_membership(self) -> None:
         """Keep checking that this manager is still a Raft member, and raise MemberRemoved if not. Its own etcd may
         never be notified of the removal."""
         config = self._config
-        await joining.watch_place(
-            self._etcd.config, lambda: node_tls(config), ask(config), lambda: has_others(config)
+        await joining.watch_membership(
+            self._etcd.config, lambda: node_tls(config), manager_caller(config), lambda: has_others(config)
         )
         raise MemberRemoved("the other managers have removed this manager from Raft")
 
@@ -300,7 +300,7 @@ class Manager:
                 if self._page is not None:
                     self._page.follow(cluster.spec)
                 self._lock(cluster)
-                log_settings.keep(self._etcd.config.directory, cluster.spec.raft)
+                log_settings.save(self._etcd.config.directory, cluster.spec.raft)
 
     def _revoke(self, revoked: frozenset[str]) -> None:
         if revoked != self._revoked:
@@ -312,7 +312,7 @@ class Manager:
         if self._vault.follow(self._sealer, key):
             log.info("this manager's keys on disk are %s", "locked" if key else "no longer locked")
 
-    async def _take_certificate(self, tls: TLS) -> None:
+    async def _use_certificate(self, tls: TLS) -> None:
         """Switch to a new certificate or new trusted roots, in etcd and in the connections to it and to other
         managers."""
         self._etcd.update_tls(tls)
@@ -323,19 +323,21 @@ class Manager:
     async def _restart_etcd(self) -> None:
         """Restart etcd so that it reloads the trusted roots. Managers restart one at a time, when all are up, to keep
         the quorum; if there is no quorum to keep, etcd is restarted immediately."""
-        if not others(self._config) or not await self._store.client.follows(self._etcd.config.local_endpoint):
+        if not other_managers(self._config) or not await self._store.client.has_leader(
+            self._etcd.config.local_endpoint
+        ):
             await self._etcd.restart()
             return
         # Another manager may have just received a certificate from the new root; give its etcd one check to load it.
         await asyncio.sleep(2 * CERTIFICATE_CHECK)
-        async with asyncio.timeout(TURN_WAIT * 4):
-            turns = EtcdStore(self._store.client, TURN)
-            async with turns.campaign(self._address):
-                await within(TURN_WAIT, self._all_up())
+        async with asyncio.timeout(RESTART_WAIT * 4):
+            restart_queue = EtcdStore(self._store.client, RESTART_QUEUE_KEY)
+            async with restart_queue.campaign(self._address):
+                await within(RESTART_WAIT, self._wait_all_up())
                 await self._etcd.restart()
-                await within(TURN_WAIT, self._all_up())
+                await within(RESTART_WAIT, self._wait_all_up())
 
-    async def _all_up(self) -> None:
+    async def _wait_all_up(self) -> None:
         while True:
             with contextlib.suppress(Unavailable):
                 if all(member.reachable for member in await self._membership.status()):
@@ -397,7 +399,7 @@ async def manage(config: NodeConfig) -> None:
         if sealer is not None:
             await Manager(config, vault, sealer, etcd).run()
     except* MemberRemoved:
-        joining.removed(etcd_config(config))
+        joining.record_removal(etcd_config(config))
         raise
 
 

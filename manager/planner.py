@@ -82,10 +82,10 @@ class Timers:
         self._heap: list[tuple[float, int, Key]] = []
         self._at: dict[tuple[int, Key], float] = {}
 
-    def replace(self, index: int, asked: Iterable[Key], plan: Plan) -> None:
+    def replace(self, index: int, reconciled: Iterable[Key], plan: Plan) -> None:
         """Update one reconciler's timers from its plan. A work key that was reconciled and has no `wake` entry loses
         its timer. A key that was not reconciled keeps its timer if that is earlier than the plan's."""
-        answered = set(asked)
+        answered = set(reconciled)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
         for key, when in plan.wake.items():
@@ -155,12 +155,12 @@ class Planner:
             if self.idle:
                 return
             for index, reconciler in enumerate(self._reconcilers):
-                self._ask(index, reconciler, now)
+                self._run_reconciler(index, reconciler, now)
         log.warning(
             "the reconcilers still have work left after %d iterations; continuing after a pause", MAX_SWEEPS
         )
 
-    def _ask(self, index: int, reconciler: Reconciler, now: float) -> None:
+    def _run_reconciler(self, index: int, reconciler: Reconciler, now: float) -> None:
         keys, self._pending[index] = sorted(self._pending[index]), set()
         if not keys:
             return

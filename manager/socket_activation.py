@@ -16,7 +16,7 @@ from pyswarm.host.subprocesses import spawn
 
 log = logging.getLogger(__name__)
 
-PAUSE = 1.0
+RESTART_DELAY = 1.0
 """Seconds before the server is started again after it has failed."""
 STOP_TIMEOUT = 5.0
 """Seconds that the server has to exit before it is killed."""
@@ -26,28 +26,30 @@ async def serve(
     module: str,
     arguments: Sequence[str],
     sockets: Mapping[str, socket.socket],
-    more: Mapping[str, int] | None = None,
+    extra_descriptors: Mapping[str, int] | None = None,
 ) -> None:
     """Run `python -m MODULE ARGUMENTS... KIND=FD...` whenever a client connects, until cancelled. It inherits the
-    listening `sockets` and the descriptors in `more`."""
-    descriptors = {kind: listening.fileno() for kind, listening in sockets.items()} | dict(more or {})
+    listening `sockets` and the descriptors in `extra_descriptors`."""
+    descriptors = {kind: listening.fileno() for kind, listening in sockets.items()} | dict(
+        extra_descriptors or {}
+    )
     while True:
         await _wait_for_client(sockets)
         if await _run(module, arguments, descriptors):
             log.error(
                 "the server process %s has failed: it is started again when the next client connects", module
             )
-            await asyncio.sleep(PAUSE)
+            await asyncio.sleep(RESTART_DELAY)
 
 
 async def _wait_for_client(sockets: Mapping[str, socket.socket]) -> None:
     """Wait until a client connection is pending."""
     loop = asyncio.get_running_loop()
-    there = asyncio.Event()
+    pending = asyncio.Event()
     for listening in sockets.values():
-        loop.add_reader(listening, there.set)
+        loop.add_reader(listening, pending.set)
     try:
-        await there.wait()
+        await pending.wait()
     finally:
         for listening in sockets.values():
             loop.remove_reader(listening)

@@ -15,7 +15,7 @@ from pyswarm.specs import ClusterSpec
 log = logging.getLogger(__name__)
 
 BACKLOG = 128
-AGAIN = 10.0
+RETRY_DELAY = 10.0
 """Seconds before retrying an address that another program uses."""
 
 Settings = tuple[str, str, bytes]
@@ -53,17 +53,17 @@ class WebUISocket:
             return
         while True:
             try:
-                self._keep_certificate(cert, key)
+                self._write_certificate(cert, key)
                 listening = _listen(address)
                 break
             except OSError as error:
                 log.error("cannot serve the web UI at %s: %s", address, error)
-            await asyncio.sleep(AGAIN)
+            await asyncio.sleep(RETRY_DELAY)
         log.info("serving the web UI at https://%s", address)
         with listening:
             await serve("web.main", (self._config.state_dir, self._control), {"page": listening})
 
-    def _keep_certificate(self, cert: str, key: bytes) -> None:
+    def _write_certificate(self, cert: str, key: bytes) -> None:
         """Write the certificate and key to the tmpfs, where the web UI's process reads them."""
         path = self._config.page_certificate
         if cert:

@@ -371,6 +371,6 @@ class _MemoryLeadership:
     def one_member(self) -> bool:
         return False
 
-    async def outlast(self, silence: float) -> None:
+    async def set_lease_ttl(self, min_ttl: float) -> None:
         await self.confirm()
-        self._entry.ttl = silence
+        self._entry.ttl = min_ttl

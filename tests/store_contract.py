@@ -468,14 +468,14 @@ class StoreContract:
             waiting = asyncio.create_task(lead_once(two, "two"))
             for silence in (30, 1):
                 writing = [one.commit([Put(task(f"t{silence}-{n}"))], leadership.fence) for n in range(8)]
-                await asyncio.gather(leadership.outlast(silence), *writing)
+                await asyncio.gather(leadership.set_lease_ttl(silence), *writing)
                 await two.commit([Put(task(f"t{silence}"))], leadership.fence)
                 await leadership.confirm()
             assert not await is_done(waiting)
             assert not lost.done()
         assert await within(waiting, 2.0) == "two"
         with pytest.raises(Deposed):
-            await leadership.outlast(1)
+            await leadership.set_lease_ttl(1)
         lost.cancel()
 
     async def test_leaders_shows_each_change(self, backing: Backing) -> None:

@@ -16,7 +16,7 @@ from typing import cast
 
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
-from manager.raft.versions import shown
+from manager.raft.versions import version_text
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RootCAResponse
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, Unavailable, Untrusted
@@ -139,7 +139,7 @@ async def _request_admission(
 async def _etcd_version() -> str:
     """Return the version of the installed etcd; "" if there is no usable one, which is fine for a worker."""
     try:
-        return shown((await find_etcd())[1])
+        return version_text((await find_etcd())[1])
     except Fatal:
         return ""
 

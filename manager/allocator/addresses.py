@@ -47,7 +47,7 @@ class Range:
     """The gateway and the auxiliary addresses."""
     subnet: str
 
-    def holds(self, number: int) -> bool:
+    def contains(self, number: int) -> bool:
         return self.first <= number <= self.last
 
     def cidr(self, number: int) -> str:

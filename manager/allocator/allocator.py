@@ -23,7 +23,7 @@ from manager.allocator.ledger import (
 from manager.allocator.ports import (
     FIRST_AUTOMATIC_PORT,
     LAST_AUTOMATIC_PORT,
-    answers,
+    allocated_for,
     needs_ingress,
     on_different_addresses,
     publishes,
@@ -53,7 +53,7 @@ PENDING_MESSAGE = "pending task scheduling"
 PORTS: Key = ("ports", "")
 
 
-class _NotYet(Exception):
+class _AllocationBlocked(Exception):
     """Raised when an address or port cannot be allocated yet. The message becomes a task's `status.err`."""
 
 
@@ -133,10 +133,12 @@ class Allocator:
             keys.append(("service", after.service_id))
         if before is not None and before.networks and holds_addresses(before):
             gone = after is None or not holds_addresses(after) or live(before) != live(after)
-            keys.extend(self._freed(view, (a.network_id for a in before.networks)) if gone else ())
+            keys.extend(
+                self._keys_after_release(view, (a.network_id for a in before.networks)) if gone else ()
+            )
         return keys
 
-    def _freed(self, view: View, network_ids: Iterable[str]) -> list[Key]:
+    def _keys_after_release(self, view: View, network_ids: Iterable[str]) -> list[Key]:
         """Return the work keys of the networks that must be reconciled again after one of their addresses was freed: a
         task or service is waiting for an address, or the network is being removed."""
         waited_for = bool(self.ledger.new_services() or self._blocked)
@@ -156,12 +158,12 @@ class Allocator:
             self._blocked.pop(change.obj.id, None)
         if before is not None:
             kept = claims_of(after)
-            had = claims_of(before)
-            if had.ports not in ((), kept.ports) and not set(kept.ports).issuperset(had.ports):
+            old_claims = claims_of(before)
+            if old_claims.ports not in ((), kept.ports) and not set(kept.ports).issuperset(old_claims.ports):
                 keys.append(PORTS)
-            networks = dict.fromkeys(id for id, _ in had.addresses if (id, _) not in kept.addresses)
+            networks = dict.fromkeys(id for id, _ in old_claims.addresses if (id, _) not in kept.addresses)
             networks.update(dict.fromkeys(n.target for n in before.spec.task.networks))
-            keys.extend(self._freed(view, networks))
+            keys.extend(self._keys_after_release(view, networks))
         return keys
 
     def _keys_of_network(self, change: Changed, view: View) -> list[Key]:
@@ -278,9 +280,9 @@ class Allocator:
         if not service.pending_delete:
             try:
                 endpoint = self._allocate_endpoint(work, service)
-            except _NotYet as error:
+            except _AllocationBlocked as error:
                 reason = str(error)
-                self.ledger.let_go(("service", service.id))
+                self.ledger.release(("service", service.id))
             else:
                 service = replace(service, endpoint=endpoint)
                 work.services[service.id] = service
@@ -300,7 +302,7 @@ class Allocator:
         spec = service.spec
         if spec.endpoint.mode != "vip" or _no_networks(spec.task):
             return []
-        networks = [work.network(wish.target) for wish in spec.task.networks]
+        networks = [work.network(request.target) for request in spec.task.networks]
         if publishes(spec.endpoint.ports):
             networks.append(work.ingress())
         found = {n.id: n for n in networks if n is not None and has_vips(n.spec)}
@@ -309,7 +311,7 @@ class Allocator:
     def _allocate_endpoint(self, work: _Round, service: Service) -> Endpoint:
         spec = service.spec
         if needs_ingress(spec) and work.ingress() is None:
-            raise _NotYet(
+            raise _AllocationBlocked(
                 f"there is no ingress network for the {'domains' if spec.domains else 'published ports'}: "
                 "create one with `pyswarm network create --ingress ingress`"
             )
@@ -317,13 +319,13 @@ class Allocator:
         ports = self._allocate_ports(work, service, endpoint)
         vips: list[VirtualIP] = []
         for network in self._vip_networks(work, service):
-            have = [vip for vip in endpoint.virtual_ips if vip.network_id == network.id]
-            vips += have or self._allocate_vips(work, service, network)
+            existing = [vip for vip in endpoint.virtual_ips if vip.network_id == network.id]
+            vips += existing or self._allocate_vips(work, service, network)
         return Endpoint(spec=spec.endpoint, ports=ports, virtual_ips=tuple(vips))
 
     def _allocate_vips(self, work: _Round, service: Service, network: Network) -> list[VirtualIP]:
         """Allocate one virtual IP for each address family of the network."""
-        addresses, _ = self._take(work, network, (), ("service", service.id))
+        addresses, _ = self._reserve_addresses(work, network, (), ("service", service.id))
         return [VirtualIP(network_id=network.id, addr=address) for address in addresses]
 
     def _allocate_ports(self, work: _Round, service: Service, endpoint: Endpoint) -> tuple[PortConfig, ...]:
@@ -334,9 +336,9 @@ class Allocator:
             port = _pop_kept(kept, wanted) if not wanted.published_port else None
             if port is None:
                 port = self._allocate_port(wanted, ports, kept)
-            rivals = published.setdefault((port.published_port, port.protocol), [])
-            self._check_port(work, service, port, rivals)
-            rivals.append(port)
+            same_number = published.setdefault((port.published_port, port.protocol), [])
+            self._check_port(work, service, port, same_number)
+            same_number.append(port)
             ports.append(port)
         # Tasks get these ports, and a long list that is shared with the spec is encoded only once.
         return service.spec.endpoint.ports if tuple(ports) == service.spec.endpoint.ports else tuple(ports)
@@ -346,33 +348,33 @@ class Allocator:
     ) -> PortConfig:
         if wanted.published_port or wanted.publish_mode == "host":
             return wanted
-        besides = [p.published_port for p in (*given, *kept) if p.protocol == wanted.protocol]
-        number = self.ledger.free_port(wanted.protocol, besides)
+        taken = [p.published_port for p in (*given, *kept) if p.protocol == wanted.protocol]
+        number = self.ledger.free_port(wanted.protocol, taken)
         if number is None:
-            raise _NotYet(
+            raise _AllocationBlocked(
                 f"every {wanted.protocol} port from {FIRST_AUTOMATIC_PORT} to {LAST_AUTOMATIC_PORT} is "
                 f"published: specify a published port for target {wanted.target_port}"
             )
         return replace(wanted, published_port=number)
 
     def _check_port(
-        self, work: _Round, service: Service, port: PortConfig, rivals: Sequence[PortConfig]
+        self, work: _Round, service: Service, port: PortConfig, same_number: Sequence[PortConfig]
     ) -> None:
-        """Check a port for conflicts. `rivals` are the service's other ports with the same number and protocol."""
+        """Check a port for conflicts. `same_number` are the service's other ports with the same number and protocol."""
         if not port.published_port:
             return
-        holder = self.ledger.port_holder(port, besides=service.id)
-        if holder is None and not rivals:
+        holder = self.ledger.port_holder(port, exclude=service.id)
+        if holder is None and not same_number:
             return
-        what = f"port {port.published_port}/{port.protocol}"
+        label = f"port {port.published_port}/{port.protocol}"
         if holder is not None:
             other = work.service(holder)
-            raise _NotYet(
-                f"{what} is already published by service {other.spec.name if other is not None else holder}"
+            raise _AllocationBlocked(
+                f"{label} is already published by service {other.spec.name if other is not None else holder}"
             )
-        if not all(on_different_addresses(rival, port) for rival in rivals):
-            raise _NotYet(
-                f"service {service.spec.name} publishes {what} twice: remove one of the two entries"
+        if not all(on_different_addresses(rival, port) for rival in same_number):
+            raise _AllocationBlocked(
+                f"service {service.spec.name} publishes {label} twice: remove one of the two entries"
             )
 
     # ------------------------------------------------------------------------------------------------ tasks
@@ -385,10 +387,10 @@ class Allocator:
         for task in sorted((t for t in tasks if t is not None), key=lambda t: (t.slot, t.id)):
             try:
                 if reason:
-                    raise _NotYet(reason)
+                    raise _AllocationBlocked(reason)
                 allocated = self._allocate_task(work, task, service)
-            except _NotYet as error:
-                self.ledger.let_go(("task", task.id))
+            except _AllocationBlocked as error:
+                self.ledger.release(("task", task.id))
                 why = reasons.reason(Code.ALLOCATION_FAILED, detail=error)
                 if not reasons.same(reasons.task_error(task.status), why):
                     status = reasons.with_error(replace(task.status, timestamp=work.now), why, work.now)
@@ -400,20 +402,22 @@ class Allocator:
     def _reconnect_standalone(self, work: _Round, service: Service) -> None:
         """Allocate addresses for a running standalone container on the networks that it was newly connected to. If that
         fails the task is unchanged, and the error is reported to the client that asked."""
-        wishes = () if _no_networks(service.spec.task) else service.spec.task.networks
+        requests = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
             if not is_standalone(task) or is_new(task) or not holds_addresses(task):
                 continue
             if task.desired_state > TaskState.RUNNING:
                 continue
-            wanted = {wish.target: wish for wish in wishes}
+            wanted = {request.target: request for request in requests}
             kept = [each for each in task.networks if each.network_id in wanted]
-            there = {each.network_id for each in kept}
-            if len(kept) == len(task.networks) and there == set(wanted):
+            attached = {each.network_id for each in kept}
+            if len(kept) == len(task.networks) and attached == set(wanted):
                 continue
             try:
-                new = self._attach_all(work, task, [wish for wish in wishes if wish.target not in there])
-            except _NotYet:
+                new = self._attach_all(
+                    work, task, [request for request in requests if request.target not in attached]
+                )
+            except _AllocationBlocked:
                 self.ledger.assume("task", task)
                 continue
             own = replace(task.spec.container, links=service.spec.task.container.links)
@@ -426,10 +430,10 @@ class Allocator:
         endpoint = task.endpoint
         if service is not None and service.endpoint is not None:
             endpoint = EndpointSpec(mode=service.endpoint.spec.mode, ports=service.endpoint.ports)
-        wishes = [] if _no_networks(task.spec) else list(task.spec.networks)
+        requests = [] if _no_networks(task.spec) else list(task.spec.networks)
         ingress = work.ingress() if task.proxied or publishes(endpoint.ports) else None
         if ingress is not None and not _no_networks(task.spec):
-            wishes.append(NetworkAttachmentSpec(target=ingress.id))
+            requests.append(NetworkAttachmentSpec(target=ingress.id))
         status = replace(
             task.status,
             state=TaskState.PENDING,
@@ -438,34 +442,36 @@ class Allocator:
             err="",
             reason=None,
         )
-        return replace(task, networks=self._attach_all(work, task, wishes), endpoint=endpoint, status=status)
+        return replace(
+            task, networks=self._attach_all(work, task, requests), endpoint=endpoint, status=status
+        )
 
     def _attach_all(
-        self, work: _Round, task: Task, wishes: Iterable[NetworkAttachmentSpec]
+        self, work: _Round, task: Task, requests: Iterable[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachment, ...]:
         attachments: dict[str, NetworkAttachment] = {}
         service = work.view.get(Service, task.service_id)
         # A fixed MAC address must be unique, so only a service's first or only task gets it
         one = task.slot <= 1 or (service is not None and service.replicas == 1)
-        for wish in wishes:
-            network = work.network(wish.target)
+        for request in requests:
+            network = work.network(request.target)
             if network is None:
-                raise _NotYet(f"network {wish.target} does not exist")
+                raise _AllocationBlocked(f"network {request.target} does not exist")
             if not has_addresses(network.spec) or network.id in attachments:
                 continue
-            addresses, first = self._take(work, network, wish.addresses, ("task", task.id))
-            wished = wish.mac_address.replace("-", ":").lower() if one else ""
-            if wished and task.rollout in ("replacing", "failed"):
-                _check_mac_free(work.view, task, network, wished)
+            addresses, first = self._reserve_addresses(work, network, request.addresses, ("task", task.id))
+            requested_mac = request.mac_address.replace("-", ":").lower() if one else ""
+            if requested_mac and task.rollout in ("replacing", "failed"):
+                _check_mac_free(work.view, task, network, requested_mac)
             attachments[network.id] = NetworkAttachment(
                 network_id=network.id,
                 addresses=tuple(addresses),
-                aliases=wish.aliases,
-                mac_address=wished or mac_of(first),
+                aliases=request.aliases,
+                mac_address=requested_mac or mac_of(first),
             )
         return tuple(attachments.values())
 
-    def _take(
+    def _reserve_addresses(
         self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner
     ) -> tuple[list[str], int]:
         """Reserve an address in each of the network's pools for the owner. Returns them as CIDRs, and the first as an
@@ -476,44 +482,44 @@ class Allocator:
             network = work.networks.get(network.id, network)
         if not network.pools:
             reason = work.reasons.get(network.id) or "the network is being removed"
-            raise _NotYet(f"network {name} has no subnet: {reason}")
+            raise _AllocationBlocked(f"network {name} has no subnet: {reason}")
         if network.id in work.full and not fixed:
-            raise _NotYet(work.full[network.id])
+            raise _AllocationBlocked(work.full[network.id])
         ranges = work.ranges_of(network)
-        asked = _fixed_addresses(ranges, fixed, name)
+        requested = _fixed_addresses(ranges, fixed, name)
         taken: list[int] = []
         for position, pool in enumerate(ranges):
-            address = asked.get(position)
+            address = requested.get(position)
             if address is not None:
                 self._check_free(work, network, pool, address)
             else:
-                address = self._choose(work, network, pool)
+                address = self._choose_address(work, network, pool)
             self.ledger.hold(network.id, address, owner)
             taken.append(address)
         return [pool.cidr(address) for pool, address in zip(ranges, taken, strict=True)], taken[0]
 
-    def _choose(self, work: _Round, network: Network, pool: Range) -> int:
+    def _choose_address(self, work: _Round, network: Network, pool: Range) -> int:
         address = self.ledger.free_address(network.id, pool)
         if address is None:
             work.full[network.id] = (
                 f"network {network.spec.name or network.id} is full: no free address in {pool.subnet}; "
                 "remove tasks from it or use a network with a larger subnet"
             )
-            raise _NotYet(work.full[network.id])
+            raise _AllocationBlocked(work.full[network.id])
         return address
 
     def _check_free(self, work: _Round, network: Network, pool: Range, number: int) -> None:
         name = network.spec.name or network.id
         text = pool.cidr(number).partition("/")[0]
         if number in pool.reserved:
-            raise _NotYet(f"address {text} of network {name} is reserved: choose another address")
+            raise _AllocationBlocked(f"address {text} of network {name} is reserved: choose another address")
         owner = self.ledger.owner(network.id, number)
         if owner is None:
             return
         kind, id = owner
         obj = work.view.get(kind, id)
         label = obj.name if isinstance(obj, Task) else obj.spec.name if isinstance(obj, Service) else id
-        raise _NotYet(f"address {text} of network {name} is in use by {kind} {label}")
+        raise _AllocationBlocked(f"address {text} of network {name} is in use by {kind} {label}")
 
 
 _Aged = TypeVar("_Aged", Network, Service)
@@ -524,7 +530,9 @@ def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> 
     network."""
     for old in filter(live, view.tasks_of_slot(successor)):
         if any((each.network_id, each.mac_address) == (network.id, mac) for each in old.networks):
-            raise _NotYet(f"MAC address {mac} on network {network.spec.name} is in use by task {old.name}")
+            raise _AllocationBlocked(
+                f"MAC address {mac} on network {network.spec.name} is in use by task {old.name}"
+            )
 
 
 def _oldest_first(objects: Sequence[_Aged]) -> list[_Aged]:
@@ -551,9 +559,9 @@ def _same_requests(before: Service | None, after: Service) -> bool:
     )
 
 
-def _pop_kept(kept: list[PortConfig], wish: PortConfig) -> PortConfig | None:
+def _pop_kept(kept: list[PortConfig], request: PortConfig) -> PortConfig | None:
     for port in kept:
-        if answers(port, wish):
+        if allocated_for(port, request):
             kept.remove(port)
             return port
     return None
@@ -563,7 +571,7 @@ def _vip_is_valid(work: _Round, vip: VirtualIP, network: Network | None) -> bool
     if network is None:
         return False
     number = to_int(vip.addr)
-    return any(pool.holds(number) and number not in pool.reserved for pool in work.ranges_of(network))
+    return any(pool.contains(number) and number not in pool.reserved for pool in work.ranges_of(network))
 
 
 def _in_use(view: View, network: Network) -> bool:
@@ -579,18 +587,18 @@ def _in_use(view: View, network: Network) -> bool:
 
 def _fixed_addresses(ranges: Sequence[Range], fixed: Sequence[str], name: str) -> dict[int, int]:
     """Map each requested address to the position of its pool."""
-    asked: dict[int, int] = {}
+    requested: dict[int, int] = {}
     for text in fixed:
         try:
             number = to_int(text)
         except ValueError:
-            raise _NotYet(f"invalid IP address {text!r} requested on network {name}") from None
-        position = next((i for i, pool in enumerate(ranges) if pool.holds(number)), None)
+            raise _AllocationBlocked(f"invalid IP address {text!r} requested on network {name}") from None
+        position = next((i for i, pool in enumerate(ranges) if pool.contains(number)), None)
         if position is None:
             subnets = ", ".join(pool.subnet for pool in ranges)
-            raise _NotYet(
+            raise _AllocationBlocked(
                 f"the requested address {text} is outside the subnets of network {name} ({subnets}): choose "
                 "an address in one of them"
             )
-        asked[position] = number
-    return asked
+        requested[position] = number
+    return requested

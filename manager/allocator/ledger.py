@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from manager.allocator.addresses import Range, ipam_of, range_of, to_int
-from manager.allocator.ports import FIRST_AUTOMATIC_PORT, LAST_AUTOMATIC_PORT, clash
+from manager.allocator.ports import FIRST_AUTOMATIC_PORT, LAST_AUTOMATIC_PORT, conflicts
 from manager.state import View
 from pyswarm.objects import Kind, Network, Object, Service, Task, TaskState, alive
 from pyswarm.specs import PortConfig
@@ -29,11 +29,11 @@ class _Claims:
     ports: tuple[PortConfig, ...] = ()
     """The service's published ports, except those that have not been assigned a port number yet."""
     vni: int = 0
-    new_of: str | None = None
+    pending_service_id: str | None = None
     """The id of the task's service, if the object is a task that is still waiting for its addresses."""
 
 
-NOTHING = _Claims()
+NO_CLAIMS = _Claims()
 
 
 def is_new(task: Task) -> bool:
@@ -54,17 +54,17 @@ def claims_of(obj: Object | None) -> _Claims:
         addresses: tuple[tuple[str, int], ...] = ()
         if obj.networks and holds_addresses(obj):
             addresses = tuple((a.network_id, to_int(text)) for a in obj.networks for text in a.addresses)
-        return _Claims(addresses, new_of=obj.service_id if is_new(obj) else None)
+        return _Claims(addresses, pending_service_id=obj.service_id if is_new(obj) else None)
     if isinstance(obj, Service):
         if obj.endpoint is None:
-            return NOTHING
+            return NO_CLAIMS
         return _Claims(
             tuple((vip.network_id, to_int(vip.addr)) for vip in obj.endpoint.virtual_ips),
             tuple(port for port in obj.endpoint.ports if port.published_port),
         )
     if isinstance(obj, Network):
         return _Claims(vni=obj.vni)
-    return NOTHING
+    return NO_CLAIMS
 
 
 class Ledger:
@@ -80,7 +80,7 @@ class Ledger:
         self._addresses: dict[str, dict[int, Owner]] = {}
         self._ports: dict[PortKey, dict[str, list[PortConfig]]] = {}
         self._indexed: dict[str, tuple[PortConfig, ...]] = {}
-        """The ports that `_ports` has of each service."""
+        """The ports that are in the `_ports` index, by service id."""
         self._vnis: dict[int, str] = {}
         self._new: dict[str, dict[str, None]] = {}
         self._held: dict[Owner, list[tuple[str, int]]] = {}
@@ -113,7 +113,7 @@ class Ledger:
             return
         dirty, self._dirty = self._dirty, {}
         for owner in dirty:
-            self._take_out(owner)
+            self._remove(owner)
         for kind, id in dirty:
             self._add((kind, id), claims_of(view.get(kind, id)))
 
@@ -121,12 +121,12 @@ class Ledger:
         """Record the claims of an object that the allocator is about to write, before it is committed. The next `sync`
         checks the entry against the stored state."""
         owner = (kind, obj.id)
-        self.let_go(owner)
-        self._take_out(owner)
+        self.release(owner)
+        self._remove(owner)
         self._add(owner, claims_of(obj))
         self._dirty[owner] = None
 
-    def _take_out(self, owner: Owner) -> None:
+    def _remove(self, owner: Owner) -> None:
         claims = self._claims.pop(owner, None)
         if claims is None:
             return
@@ -136,24 +136,24 @@ class Ledger:
                 del used[number]
         if claims.vni and self._vnis.get(claims.vni) == owner[1]:
             del self._vnis[claims.vni]
-        if claims.new_of is not None:
-            tasks = self._new[claims.new_of]
+        if claims.pending_service_id is not None:
+            tasks = self._new[claims.pending_service_id]
             del tasks[owner[1]]
             if not tasks:
-                del self._new[claims.new_of]
+                del self._new[claims.pending_service_id]
 
     def _add(self, owner: Owner, claims: _Claims) -> None:
         if owner[0] == "service":
             self._index_ports(owner[1], claims.ports)
-        if claims == NOTHING:
+        if claims == NO_CLAIMS:
             return
         self._claims[owner] = claims
         for network_id, number in claims.addresses:
             self._addresses.setdefault(network_id, {}).setdefault(number, owner)
         if claims.vni:
             self._vnis.setdefault(claims.vni, owner[1])
-        if claims.new_of is not None:
-            self._new.setdefault(claims.new_of, {})[owner[1]] = None
+        if claims.pending_service_id is not None:
+            self._new.setdefault(claims.pending_service_id, {})[owner[1]] = None
 
     def _index_ports(self, service_id: str, ports: tuple[PortConfig, ...]) -> None:
         """Replace a service's ports. It may have thousands, and most of its changes leave them as they are."""
@@ -187,22 +187,22 @@ class Ledger:
         """Return the owner of an address."""
         return self._addresses.get(network_id, {}).get(number)
 
-    def port_holder(self, port: PortConfig, besides: str) -> str | None:
-        """Return a service other than `besides` whose published port conflicts with this one."""
+    def port_holder(self, port: PortConfig, exclude: str) -> str | None:
+        """Return a service other than `exclude` whose published port conflicts with this one."""
         holders = self._ports.get((port.protocol, port.published_port))
         if holders is None:
             return None
         for service_id in sorted(holders):
-            if service_id != besides and any(clash(port, other) for other in holders[service_id]):
+            if service_id != exclude and any(conflicts(port, other) for other in holders[service_id]):
                 return service_id
         return None
 
     # ---------------------------------------------------------------------------------------------- choosing
 
-    def free_port(self, protocol: str, besides: Iterable[int]) -> int | None:
+    def free_port(self, protocol: str, exclude: Iterable[int]) -> int | None:
         """Return the next free port of the automatic range, round-robin, or None."""
         size = LAST_AUTOMATIC_PORT - FIRST_AUTOMATIC_PORT + 1
-        skip = set(besides)
+        skip = set(exclude)
         for step in range(size):
             candidate = FIRST_AUTOMATIC_PORT + (self._next_port + step) % size
             if candidate not in skip and (protocol, candidate) not in self._ports:
@@ -232,12 +232,12 @@ class Ledger:
         return cursor if cursor <= pool.dynamic_last else pool.dynamic_first
 
     def hold(self, network_id: str, number: int, owner: Owner) -> None:
-        """Reserve the address for `owner`, until `assume` records the owner's claims or `let_go` releases the
+        """Reserve the address for `owner`, until `assume` records the owner's claims or `release` releases the
         address."""
         self._addresses.setdefault(network_id, {})[number] = owner
         self._held.setdefault(owner, []).append((network_id, number))
 
-    def let_go(self, owner: Owner) -> None:
+    def release(self, owner: Owner) -> None:
         """Release the addresses that `hold` reserved for `owner`."""
         for network_id, number in self._held.pop(owner, ()):
             self._addresses[network_id].pop(number, None)

@@ -25,7 +25,7 @@ def needs_ingress(spec: ServiceSpec) -> bool:
     return bool(spec.domains) or publishes(spec.endpoint.ports)
 
 
-def clash(one: PortConfig, other: PortConfig) -> bool:
+def conflicts(one: PortConfig, other: PortConfig) -> bool:
     """Return whether two services would conflict by publishing these two ports. Two host-mode ports do not conflict,
     because the scheduler keeps their tasks on different nodes. An ingress port is taken on every node, so it belongs to
     one service."""
@@ -39,13 +39,13 @@ def on_different_addresses(one: PortConfig, other: PortConfig) -> bool:
     return bool(one.host_ip and other.host_ip) and one.host_ip != other.host_ip
 
 
-def answers(port: PortConfig, wish: PortConfig) -> bool:
-    """Return whether `port` was allocated automatically for `wish`, which has no published port number."""
+def allocated_for(port: PortConfig, request: PortConfig) -> bool:
+    """Return whether `port` was allocated automatically for `request`, which has no published port number."""
     return (
-        not wish.published_port
-        and wish.publish_mode == "ingress"
+        not request.published_port
+        and request.publish_mode == "ingress"
         and FIRST_AUTOMATIC_PORT <= port.published_port <= LAST_AUTOMATIC_PORT
-        and replace(port, published_port=0) == wish
+        and replace(port, published_port=0) == request
     )
 
 
@@ -53,12 +53,12 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
     """Return the allocated ports that the spec still requests."""
     if not endpoint.ports or endpoint.ports == spec.ports:
         return endpoint.ports
-    wishes = Counter(spec.ports)
+    requests = Counter(spec.ports)
     kept: list[PortConfig] = []
     for port in endpoint.ports:
-        wish = port if wishes[port] > 0 else replace(port, published_port=0)
-        if wishes[wish] > 0 and (wish is port or answers(port, wish)):
-            wishes[wish] -= 1
+        request = port if requests[port] > 0 else replace(port, published_port=0)
+        if requests[request] > 0 and (request is port or allocated_for(port, request)):
+            requests[request] -= 1
             kept.append(port)
     return tuple(kept)
 
@@ -66,19 +66,19 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
 def check_ports(view: View, service: Service) -> None:
     """Raise Conflict if another service requests or has one of this service's published ports. Call it after all of a
     request's changes are staged, so that a port can move between services in one request."""
-    wishes: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
+    requests: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
     for number, wanted in enumerate(service.spec.endpoint.ports):
         if wanted.published_port:
-            wishes.setdefault((wanted.published_port, wanted.protocol), []).append((number, wanted))
-    for other in sorted(view.services(), key=lambda s: s.id) if wishes else ():
+            requests.setdefault((wanted.published_port, wanted.protocol), []).append((number, wanted))
+    for other in sorted(view.services(), key=lambda s: s.id) if requests else ():
         if other.id == service.id or other.pending_delete:
             continue
         chosen = still_wanted(other.spec.endpoint, other.endpoint) if other.endpoint is not None else ()
         clashes = {
             number: wanted
             for taken in (*other.spec.endpoint.ports, *chosen)
-            for number, wanted in wishes.get((taken.published_port, taken.protocol), ())
-            if clash(wanted, taken)
+            for number, wanted in requests.get((taken.published_port, taken.protocol), ())
+            if conflicts(wanted, taken)
         }
         if clashes:
             number = min(clashes)

@@ -27,7 +27,7 @@ NODE_LOCAL_DRIVERS = frozenset({"host", "none", "null"})
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
+class UsedSubnet:
     """A subnet that is already in use, with a description of its owner for error messages."""
 
     subnet: IPNetwork
@@ -45,36 +45,38 @@ def has_vips(spec: NetworkSpec) -> bool:
     return has_addresses(spec) and lan_of(spec.driver) is None
 
 
-def given_subnets(network: Network) -> list[Taken]:
+def allocated_subnets(network: Network) -> list[UsedSubnet]:
     """Return the network's allocated subnets."""
     label = f"network {network.spec.name or network.id}"
-    return [Taken(ipaddress.ip_network(pool.subnet), label) for pool in network.pools]
+    return [UsedSubnet(ipaddress.ip_network(pool.subnet), label) for pool in network.pools]
 
 
-def _asked_subnets(network: Network) -> list[Taken]:
+def _requested_subnets(network: Network) -> list[UsedSubnet]:
     """Return the subnets that an unallocated network requests, skipping invalid ones."""
     label = f"network {network.spec.name or network.id}"
-    asked: list[Taken] = []
+    requested: list[UsedSubnet] = []
     for pool in network.spec.ipam if not network.pools else ():
         with suppress(ValueError):
-            asked.append(Taken(ipaddress.ip_network(pool.subnet, strict=False), label))
-    return asked
+            requested.append(UsedSubnet(ipaddress.ip_network(pool.subnet, strict=False), label))
+    return requested
 
 
-def _excluded(exclude: Sequence[str]) -> list[Taken]:
-    return [Taken(ipaddress.ip_network(text, strict=False), "the hosts' own network") for text in exclude]
+def _excluded(exclude: Sequence[str]) -> list[UsedSubnet]:
+    return [
+        UsedSubnet(ipaddress.ip_network(text, strict=False), "the hosts' own network") for text in exclude
+    ]
 
 
-def _off_limits(spec: NetworkSpec, exclude: Sequence[str]) -> list[Taken]:
+def _forbidden_subnets(spec: NetworkSpec, exclude: Sequence[str]) -> list[UsedSubnet]:
     """Return the hosts' subnets that this network may not use. There are none for a macvlan or ipvlan network, whose
     purpose is to put tasks on a host's subnet."""
     return _excluded(exclude) if lan_of(spec.driver) is None else []
 
 
-def connected_subnets(view: View) -> list[Taken]:
+def connected_subnets(view: View) -> list[UsedSubnet]:
     """Return the subnets that the nodes themselves are connected to."""
     return [
-        Taken(ipaddress.ip_network(subnet, strict=False), f"node {node.description.hostname or node.id}")
+        UsedSubnet(ipaddress.ip_network(subnet, strict=False), f"node {node.description.hostname or node.id}")
         for node in view.nodes()
         for subnet in node.description.subnets
     ]
@@ -86,8 +88,8 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
     if not has_addresses(spec):
         return
     taken = [
-        *_off_limits(spec, exclude),
-        *(t for n in view.networks() for t in (*given_subnets(n), *_asked_subnets(n))),
+        *_forbidden_subnets(spec, exclude),
+        *(t for n in view.networks() for t in (*allocated_subnets(n), *_requested_subnets(n))),
     ]
     for where, subnet in checked_pools(spec):
         _check_overlap(subnet, taken, where)
@@ -95,7 +97,7 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
         _check_ingress(view, spec)
 
 
-def _check_overlap(subnet: IPNetwork, taken: Iterable[Taken], where: str) -> None:
+def _check_overlap(subnet: IPNetwork, taken: Iterable[UsedSubnet], where: str) -> None:
     for other in taken:
         if other.subnet.version == subnet.version and other.subnet.overlaps(subnet):
             raise Conflict(
@@ -133,8 +135,8 @@ class SubnetAllocator:
     def vni(self, used: Iterable[int]) -> int:
         """Return an unused VXLAN network identifier (VNI). Raises Conflict if all are in use."""
         taken = set(used)
-        behind = max(self._last_vni, max(taken, default=0), FIRST_VNI - 1) + 1
-        for candidates in (range(behind, LAST_VNI + 1), range(FIRST_VNI, LAST_VNI + 1)):
+        start = max(self._last_vni, max(taken, default=0), FIRST_VNI - 1) + 1
+        for candidates in (range(start, LAST_VNI + 1), range(FIRST_VNI, LAST_VNI + 1)):
             candidate = next((vni for vni in candidates if vni not in taken), None)
             if candidate is not None:
                 self._last_vni = candidate
@@ -147,7 +149,7 @@ class SubnetAllocator:
         network: Network,
         cluster_id: str,
         cluster: ClusterSpec,
-        connected: Sequence[Taken] = (),
+        connected: Sequence[UsedSubnet] = (),
     ) -> tuple[AllocatedPool, ...]:
         """Allocate the address pools (subnets) of a network, given all other `networks`. A subnet that the user
         requested must not overlap an allocated subnet. An automatically chosen subnet also avoids requested subnets
@@ -155,20 +157,20 @@ class SubnetAllocator:
         no allocation is possible now."""
         spec = network.spec
         others = [other for other in networks if other.id != network.id]
-        given = [taken for other in others for taken in given_subnets(other)]
+        given = [taken for other in others for taken in allocated_subnets(other)]
         machines = _excluded(self._exclude)
-        asked = {subnet.version: (where, subnet) for where, subnet in checked_pools(spec)}
+        requested = {subnet.version: (where, subnet) for where, subnet in checked_pools(spec)}
         pools: list[AllocatedPool] = []
         for version in (4, 6):
             if not (spec.enable_ipv4 if version == 4 else spec.enable_ipv6):
                 continue
             gateway = ""
-            if version in asked:
-                where, subnet = asked[version]
-                _check_overlap(subnet, [*_off_limits(spec, self._exclude), *given], where)
+            if version in requested:
+                where, subnet = requested[version]
+                _check_overlap(subnet, [*_forbidden_subnets(spec, self._exclude), *given], where)
                 gateway = next(p.gateway for p in spec.ipam if p.subnet and _same(p.subnet, subnet))
             else:
-                avoid = [*given, *(t for other in others for t in _asked_subnets(other))]
+                avoid = [*given, *(t for other in others for t in _requested_subnets(other))]
                 sources, prefix = tuple(cluster.default_address_pool), cluster.subnet_size
                 wide = min(prefix, WIDE_PREFIX) if _is_shared(spec) else 0
                 if version == 6:
@@ -187,7 +189,7 @@ class SubnetAllocator:
         sources: Sequence[str],
         version: int,
         prefix: int,
-        taken: Sequence[Taken],
+        taken: Sequence[UsedSubnet],
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
@@ -203,7 +205,7 @@ class SubnetAllocator:
             blocked = sorted(_interval(t.subnet) for t in taken if t.subnet.version == version)
             start = self._next.get(text)
             if start is None:
-                start = _behind_chosen(others, source)
+                start = _after_last_chosen(others, source)
             found = _first_gap(source, wanted, blocked, start)
             if found is None:
                 found = _first_gap(source, wanted, blocked, int(source.network_address))
@@ -233,18 +235,18 @@ def _interval(subnet: IPNetwork) -> tuple[int, int]:
     return int(subnet.network_address), int(subnet.broadcast_address)
 
 
-def _behind_chosen(networks: Iterable[Network], source: IPNetwork) -> int:
+def _after_last_chosen(networks: Iterable[Network], source: IPNetwork) -> int:
     """Return the address after the highest subnet that was automatically chosen from `source`."""
     low, high = _interval(source)
-    behind = low
+    start = low
     for network in networks:
         if any(pool.subnet for pool in network.spec.ipam):
             continue
         for pool in network.pools:
             subnet = ipaddress.ip_network(pool.subnet)
             if subnet.version == source.version and low <= int(subnet.network_address) <= high:
-                behind = max(behind, int(subnet.broadcast_address) + 1)
-    return behind
+                start = max(start, int(subnet.broadcast_address) + 1)
+    return start
 
 
 def _first_gap(source: IPNetwork, prefix: int, blocked: Sequence[tuple[int, int]], start: int) -> int | None:

@@ -35,7 +35,7 @@ TIMEOUT = 15
 """Seconds for one request."""
 _NONCE_TRIES = 5
 """The library repeats a request once after a rejected nonce, which is not always enough."""
-_LONGEST_WAIT = 7 * DAY
+_MAX_RETRY_AFTER = 7 * DAY
 """A longer Retry-After is shortened to this many seconds."""
 
 
@@ -69,7 +69,8 @@ class AcmeClient:
         self._directory: messages.Directory | None = None
         self._status = 0
         self.retry_after = 0.0
-        """Seconds for which the CA's last response asked to wait. The library's errors drop that header."""
+        """The wait, in seconds, that the CA's last response asked for (Retry-After). The library's errors drop that
+        header."""
 
     def close(self) -> None:
         self._net.session.close()
@@ -195,7 +196,7 @@ class AcmeClient:
     def _note_response(self, response: requests.Response, **_: object) -> None:
         self._status = response.status_code
         wait = client.ClientV2.retry_after(response, 0) - datetime.now()  # noqa: DTZ005 - the library's is naive
-        self.retry_after = min(max(wait.total_seconds(), 0.0), _LONGEST_WAIT)
+        self.retry_after = min(max(wait.total_seconds(), 0.0), _MAX_RETRY_AFTER)
 
     @contextmanager
     def _request(self) -> Generator[None]:

@@ -58,17 +58,17 @@ class AcmeOrder:
         if not self.order.url:
             url = await asyncio.to_thread(self.client.place, self.host, replaces)
             await self._save(replace(self.order, url=url, key=pki.new_key()))
-        state = await _ask(self.client.order, self.order.url)
+        state = await _call_ca(self.client.order, self.order.url)
         if state.status == "pending":
             state = await self._validate(state)
         if state.status == "ready":
-            await _ask(self._finalize, state)
-        state = await self._until_not("ready", "processing")
+            await _call_ca(self._finalize, state)
+        state = await self._poll_while("ready", "processing")
         if state.status != "valid":
             # If a challenge has failed, this raises its error, which is more specific than the order's.
-            await _ask(self.client.challenges, state, self.kind)
+            await _call_ca(self.client.challenges, state, self.kind)
             raise AttemptFailed(reason(Code.CA_REFUSED, detail=state.error or f"the order is {state.status}"))
-        return await _ask(self.client.download, state) + b"\n" + self.order.key
+        return await _call_ca(self.client.download, state) + b"\n" + self.order.key
 
     def _finalize(self, state: Order) -> None:
         if self.client.order(self.order.url).status == "ready":  # a repeated request may find it done
@@ -79,7 +79,7 @@ class AcmeOrder:
         await self.progress.save(order)
 
     async def _validate(self, state: Order) -> Order:
-        needed = await _ask(self.client.challenges, state, self.kind)
+        needed = await _call_ca(self.client.challenges, state, self.kind)
         async with AsyncExitStack() as stack:
             if self.kind == "dns-01":
                 values = [each.answer for each in needed]
@@ -87,17 +87,17 @@ class AcmeOrder:
             elif needed:
                 await self._serve(needed)
             for each in needed:
-                await _ask(self.client.ask_to_validate, each)
-            return await self._until_not("pending")
+                await _call_ca(self.client.ask_to_validate, each)
+            return await self._poll_while("pending")
 
     async def _serve(self, needed: Sequence[Challenge]) -> None:
         served = tuple(ProxyChallenge(token=each.token, answer=each.answer) for each in needed)
         await self._save(replace(self.order, challenges=served))
         await self.progress.until_served([each.token for each in needed])
 
-    async def _until_not(self, *statuses: str) -> Order:
+    async def _poll_while(self, *statuses: str) -> Order:
         pause, waited = POLL[0], 0.0
-        while (state := await _ask(self.client.order, self.order.url)).status in statuses:
+        while (state := await _call_ca(self.client.order, self.order.url)).status in statuses:
             if waited >= STEP_TIMEOUT:
                 detail = f"the order is still {state.status} after {STEP_TIMEOUT:.0f} s"
                 raise AttemptFailed(reason(Code.CA_REFUSED, detail=detail))
@@ -107,7 +107,7 @@ class AcmeOrder:
         return state
 
 
-async def _ask(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+async def _call_ca(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Make a request in a thread, and repeat it while the CA is briefly unreachable. It must be safe to repeat."""
     for pause in OUTAGE_PAUSES:
         try:

@@ -29,7 +29,7 @@ PROXY_WAIT = 20.0
 """Seconds to wait for all proxies to answer a challenge. After that, the order continues if at least one does."""
 DNS_COMMAND_TIMEOUT = 300.0
 _POLL = 0.1
-_LONGEST_TEXT = 300
+_MAX_TEXT = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Challenge:
 
 def one_line(text: str) -> str:
     """Return another program's text as one short line without control characters."""
-    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_LONGEST_TEXT]
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_MAX_TEXT]
 
 
 def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:

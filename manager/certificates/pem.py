@@ -29,7 +29,7 @@ LIFETIME = 90 * DAY
 """Seconds for which a certificate from the cluster CA is valid."""
 _PEM = serialization.Encoding.PEM
 _BLOCK = re.compile(rb"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
-_LEAST_RSA_BITS = 2048
+_MIN_RSA_BITS = 2048
 
 
 def cluster_ca(tx: Transaction, seal: Callable[[bytes], bytes]) -> Issuer:
@@ -78,8 +78,8 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     if not keys:
         raise Invalid("there is no private key in PEM form")
     key = _private_key(keys[0])
-    if isinstance(key, rsa.RSAPrivateKey) and key.key_size < _LEAST_RSA_BITS:
-        raise Invalid(f"the RSA key has {key.key_size} bits, and TLS needs at least {_LEAST_RSA_BITS}")
+    if isinstance(key, rsa.RSAPrivateKey) and key.key_size < _MIN_RSA_BITS:
+        raise Invalid(f"the RSA key has {key.key_size} bits, and TLS needs at least {_MIN_RSA_BITS}")
     leaf = next((each for each in chain if each.public_key() == key.public_key()), None)
     if leaf is None:
         raise Invalid("the private key does not belong to the certificate")

@@ -12,7 +12,7 @@ from pyswarm.specs import Route
 
 _KEY: Key = ("certificates", "")
 """All hosts are planned together, because they share the CA's limits."""
-AT_ONCE = 4
+MAX_OPEN_ORDERS = 4
 """The most ACME orders that are open at a time."""
 PACE_ORDERS, PACE_PERIOD = 250, 3 * schedule.HOUR
 """At most this many hosts are ordered from Let's Encrypt per period. Its limit is 300 orders; the rest is for
@@ -103,8 +103,8 @@ def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> 
             plan.wake_at(_KEY, due)
             continue
         if record.source.kind == "acme":
-            if running >= AT_ONCE:
-                continue  # this runs again when an order ends
+            if running >= MAX_OPEN_ORDERS:
+                continue  # the reconciler runs again when an order ends
             if record.source.directory == sources.LETS_ENCRYPT and len(recent) + running >= PACE_ORDERS:
                 plan.wake_at(_KEY, min(recent, default=now) + PACE_PERIOD)
                 continue

@@ -12,12 +12,12 @@ MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
 BACKOFF = (MINUTE, 10 * MINUTE, 100 * MINUTE, DAY)
 """Seconds to wait after each consecutive failure at the CA. Let's Encrypt recommends these, and allows five failures an
 hour."""
-CLOSEST_RETRIES = 15 * MINUTE
+MIN_BACKOFF = 15 * MINUTE
 """The back-off shrinks as the current certificate nears expiry, but not below this many seconds."""
 QUICK_RETRY = (5.0, 5 * MINUTE)
 """The shortest and the longest wait after a failure that counts against none of the CA's limits."""
 _COUNTED = frozenset({Code.CA_REFUSED, Code.CA_RATE_LIMITED, Code.CHALLENGE_FAILED, Code.ERROR})
-ASK_EVERY = 12 * HOUR
+RENEWAL_INFO_INTERVAL = 12 * HOUR
 """Seconds between requests for the CA's renewal information."""
 
 
@@ -52,8 +52,8 @@ def due_at(certificate: Certificate) -> float | None:
 
 def renewal_time(not_before: float, not_after: float) -> float:
     """Return the time at which a third of the lifetime is left, or half of one under ten days."""
-    life = not_after - not_before
-    return not_after - life / (3 if life >= 10 * DAY else 2)
+    lifetime = not_after - not_before
+    return not_after - lifetime / (3 if lifetime >= 10 * DAY else 2)
 
 
 def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float) -> Certificate:
@@ -69,7 +69,7 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
         not_before=new.not_before,
         not_after=new.not_after,
         renew_at=renew_at,
-        ask_at=now + ASK_EVERY if certificate.source.kind == "acme" else 0.0,
+        ask_at=now + RENEWAL_INFO_INTERVAL if certificate.source.kind == "acme" else 0.0,
         order=None,
         interrupted=None,
         failures=0,
@@ -88,8 +88,8 @@ def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Cert
         wait = BACKOFF[min(failures, len(BACKOFF) - 1)]
         failures += 1
         if certificate.not_after > now:
-            wait = min(wait, max((certificate.not_after - now) / 4, CLOSEST_RETRIES))
-    else:  # waiting for as long as it has been failing doubles the wait each time
+            wait = min(wait, max((certificate.not_after - now) / 4, MIN_BACKOFF))
+    else:  # wait as long as it has been failing, which doubles the delay
         wait = min(max(now - reason.since, QUICK_RETRY[0]), QUICK_RETRY[1])
         interrupted = certificate.order
     retry_at = now + max(wait, failure.wait)
@@ -98,13 +98,13 @@ def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Cert
     )
 
 
-def advised(certificate: Certificate, renew_at: float | None, now: float) -> Certificate:
+def with_suggested_renewal(certificate: Certificate, renew_at: float | None, now: float) -> Certificate:
     """Return the record with the renewal time that the CA suggests (RFC 9773), if it suggests one. The CA can bring a
     renewal forward, as before a revocation, but not put it off beyond the last sixth of the lifetime."""
     if renew_at is not None and certificate.renew_at:
         latest = certificate.not_after - (certificate.not_after - certificate.not_before) / 6
         certificate = replace(certificate, renew_at=min(renew_at, latest))
-    return replace(certificate, ask_at=now + ASK_EVERY)
+    return replace(certificate, ask_at=now + RENEWAL_INFO_INTERVAL)
 
 
 def renewing_now(certificate: Certificate) -> Certificate:

@@ -26,16 +26,16 @@ _Finding = tuple[DomainState, Reason]
 
 
 def domains(
-    view: View, reports: Mapping[str, ProxyReport], now: float, sees: Callable[[Service], bool]
+    view: View, reports: Mapping[str, ProxyReport], now: float, may_view: Callable[[Service], bool]
 ) -> tuple[Domain, ...]:
-    """Return the status of each route of the services that the caller `sees`.
+    """Return the status of each route of the services that the caller `may_view`.
 
     `reports` has the latest report of each node's proxy."""
     proxies = _Proxies(view, reports)
     found = (
         _domain(view, service, route, proxies, now)
         for service, route in sources.routes(view)
-        if sees(service)
+        if may_view(service)
     )
     return tuple(sorted(found, key=lambda each: (each.host, each.path)))
 
@@ -103,13 +103,13 @@ class _Proxies:
         if other := self._other_owner(service, route):
             yield "failed", reason(Code.ADDRESS_TAKEN, service=other.spec.name)
             return
-        lacking = [each for each in self._proxies if not each.serves(service, route, has_certificate)]
-        stuck = [each for each in lacking if any(_affects(problem, route) for problem in each.problems)]
+        not_serving = [each for each in self._proxies if not each.serves(service, route, has_certificate)]
+        stuck = [each for each in not_serving if any(_affects(problem, route) for problem in each.problems)]
         state = "failed" if stuck and len(stuck) == len(self._proxies) else "warning"
         for problem, names in self._nodes_by_problem.items():
             if _affects(problem, route):
                 yield state, reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
-        if not self._proxies or len(stuck) < len(lacking):
+        if not self._proxies or len(stuck) < len(not_serving):
             yield "pending", reason(Code.PROXY_PENDING)
 
     def _other_owner(self, service: Service, route: Route) -> Service | None:
@@ -130,7 +130,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
     record = view.get(Certificate, route.host) if route.tls != "off" else None
     tasks = sum(healthy(task) and view.is_ready(task.node_id) for task in view.tasks_of_service(service.id))
     findings = [
-        *(_of_certificate(record, now) if record is not None else ()),
+        *(_certificate_findings(record, now) if record is not None else ()),
         *proxies.findings(service, route, record is not None and bool(record.chain)),
     ]
     if not tasks and not route.redirect:
@@ -169,7 +169,7 @@ def _mean_latency(traffic: Sequence[RouteTraffic]) -> float:
     return sum(each.latency * each.requests for each in traffic) / requests if requests else 0.0
 
 
-def _of_certificate(record: Certificate, now: float) -> Iterator[_Finding]:
+def _certificate_findings(record: Certificate, now: float) -> Iterator[_Finding]:
     left, cause = record.not_after - now, record.reason
     if not record.chain:
         yield ("failed", cause) if cause else ("pending", reason(Code.CERTIFICATE_PENDING))

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-STORE_PAUSE = 1.0
+STORE_RETRY_DELAY = 1.0
 """Seconds before a job starts again after the store has failed."""
 _Job = tuple[str, str, float]
 """Identifies one piece of work: the host, `Certificate.inputs`, and when its order started (0 when the work is to ask
@@ -84,10 +84,10 @@ class CertificateWorker:
 
     async def _work(self, record: Certificate) -> None:
         try:
-            await (self._attempt(record) if record.order is not None else self._ask_for_renewal_time(record))
+            await (self._attempt(record) if record.order is not None else self._fetch_renewal_time(record))
         except (Unavailable, Conflict) as error:
             log.warning("the certificate of %s was not stored: %s", record.id, error)
-            await asyncio.sleep(STORE_PAUSE)
+            await asyncio.sleep(STORE_RETRY_DELAY)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
         """Apply `change` to the stored record and the time, unless this work has been superseded."""
@@ -172,7 +172,7 @@ class CertificateWorker:
         hint = await self.controller.read(lambda view: challenges.dns_problem(view, host, addresses))
         return reason(Code.CHALLENGE_FAILED, hint, **{each.name: each.value for each in failure.arguments})
 
-    async def _ask_for_renewal_time(self, record: Certificate) -> None:
+    async def _fetch_renewal_time(self, record: Certificate) -> None:
         suggested = None
         if record.issued_by == record.source:
             settings = await self.controller.read(_settings)
@@ -181,7 +181,7 @@ class CertificateWorker:
                     suggested = await asyncio.to_thread(client.renewal_time, record.chain)
             except Exception as error:  # the information is optional
                 log.info("no renewal information for %s: %s", record.id, error)
-        await self.update(record, lambda stored, now: schedule.advised(stored, suggested, now))
+        await self.update(record, lambda stored, now: schedule.with_suggested_renewal(stored, suggested, now))
 
     @asynccontextmanager
     async def _client(self, record: Certificate, settings: AcmeSettings) -> AsyncGenerator[AcmeClient]:

@@ -48,7 +48,7 @@ class DomainService:
             seen = {route.host: service for service, route in sources.routes(tx.view) if access.sees(service)}
             if request.host not in seen:
                 raise NotFound(f"no such domain: {request.host}{did_you_mean(request.host, seen)}")
-            access.judge_owner(seen[request.host])
+            access.authorize_owner(seen[request.host])
             record = tx.view.get(Certificate, request.host)
             if record is None or record.unused:
                 raise Invalid(f"{request.host} has no certificate, because its routes have `tls: off`")

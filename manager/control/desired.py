@@ -74,8 +74,8 @@ def _resolve_files(
         found = view.get(cls, file.source_id) if file.source_id else None
         found = found or view.by_name(cls, file.source_name)
         if found is None:
-            what = cls.__name__.lower()
-            missing.append(f"{what} {file.source_name or file.source_id} not found: create it first")
+            kind_name = cls.__name__.lower()
+            missing.append(f"{kind_name} {file.source_name or file.source_id} not found: create it first")
             continue
         out.append(replace(file, source_id=found.id, source_name=found.spec.name))
     return tuple(out)
@@ -103,16 +103,16 @@ def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tupl
     return tuple(out)
 
 
-class StillThere(Conflict):
+class RemovalPending(Conflict):
     """Raised when an object with the requested name is still being removed. The same request succeeds once the object
     is gone."""
 
-    def __init__(self, message: str, going: Service | Network) -> None:
+    def __init__(self, message: str, removed: Service | Network) -> None:
         super().__init__(message)
-        self._going = going
+        self._removed = removed
 
-    def is_over(self, view: View) -> bool:
-        found = view.get(type(self._going), self._going.id)
+    def is_gone(self, view: View) -> bool:
+        found = view.get(type(self._removed), self._removed.id)
         return found is None or not found.pending_delete
 
 
@@ -154,7 +154,7 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
 def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
     validate.service(spec, service.spec)
     if service.pending_delete:
-        raise StillThere(f"service {service.spec.name} is being removed", service)
+        raise RemovalPending(f"service {service.spec.name} is being removed", service)
     if spec.name != service.spec.name:
         if not service.spec.standalone:
             raise Invalid(
@@ -171,16 +171,16 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec != service.spec:
-        return _respecified(tx, service, spec)
+        return _with_new_spec(tx, service, spec)
     if service.update_status is None or service.update_status.state != "rollback_completed":
         return service
-    # The user now asks for the spec that the rollback restored. This deploy must not fail for the previous one.
+    # The user now requests the spec that the rollback restored. The previous deploy's failure must not fail this one.
     accepted = replace(service, update_status=None)
     tx.put(accepted)
     return accepted
 
 
-def _respecified(
+def _with_new_spec(
     tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
 ) -> Service:
     """Give the service a new spec. The current spec becomes the rollback target, unless its own update never
@@ -267,7 +267,7 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     update = UpdateStatus(state="rollback_started", started_at=tx.now)
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
-    changed = _respecified(tx, service, resolved(tx.view, service.previous_spec), update)
+    changed = _with_new_spec(tx, service, resolved(tx.view, service.previous_spec), update)
     check_addresses(tx.view, changed)
     return changed
 
@@ -279,24 +279,24 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
     taken = view.by_name(cls, name)
     if taken is None:
         return
-    what = cls.__name__.lower()
+    kind_name = cls.__name__.lower()
     if isinstance(taken, (Service, Network)) and taken.pending_delete:
         left = ", ".join(_not_stopped(view, taken))
-        raise StillThere(
-            f"{what} {name} is still being removed{left and f': {left}'}: try again when it is gone",
+        raise RemovalPending(
+            f"{kind_name} {name} is still being removed{left and f': {left}'}: try again when it is gone",
             taken,
         )
-    raise AlreadyExists(f"{what} {name} already exists")
+    raise AlreadyExists(f"{kind_name} {name} already exists")
 
 
 def _not_stopped(view: View, removed: Service | Network) -> list[str]:
     """Describe the tasks that a removal is waiting for, each with its node."""
     service = isinstance(removed, Service)
     tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
-    holding = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
+    blocking = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
     return sorted(
         f"task {task.name} has not stopped on node {query.display_name(node)}"
-        for task, node in holding
+        for task, node in blocking
         if node is not None and not lost(node)
     )
 
@@ -307,9 +307,9 @@ def update_labels(
     """Update the labels of a secret or config, which is the only change that Swarm allows. `same` says whether the
     request leaves all other fields unchanged."""
     if not same:
-        what = type(obj).__name__.lower()
+        kind_name = type(obj).__name__.lower()
         raise Invalid(
-            f"{what} {obj.spec.name}: only updates to Labels are allowed: create a new one for new content"
+            f"{kind_name} {obj.spec.name}: only updates to Labels are allowed: create a new one for new content"
         )
     changed = replace(obj, spec=replace(obj.spec, labels=labels))
     tx.put(changed)

@@ -61,5 +61,5 @@ def _services(view: View) -> Iterator[Service]:
 
 def _proxy_port(spec: ServiceSpec) -> int:
     """Return 80 or 443 if the service publishes that TCP port in ingress mode, otherwise 0."""
-    everywhere = (p for p in spec.endpoint.ports if p.publish_mode == "ingress" and p.protocol == "tcp")
-    return next((p.published_port for p in everywhere if p.published_port in (HTTP_PORT, HTTPS_PORT)), 0)
+    ingress_ports = (p for p in spec.endpoint.ports if p.publish_mode == "ingress" and p.protocol == "tcp")
+    return next((p.published_port for p in ingress_ports if p.published_port in (HTTP_PORT, HTTPS_PORT)), 0)

@@ -12,7 +12,7 @@ from itertools import islice
 
 from manager.control import query
 from manager.control.auth.rbac import Access, access_of
-from manager.control.auth.redaction import blanked, box
+from manager.control.auth.redaction import box, redacted
 from manager.controller import Controller
 from manager.state import Changed, View
 from pyswarm.api import (
@@ -40,14 +40,23 @@ EVENT_HISTORY = 2_000
 EVENT_QUEUE = 2_000
 """The number of commits buffered for a slow subscriber. Beyond that, it is disconnected and must list the objects
 again."""
-REPLAYED = 32
+REPLAY_BATCH = 32
 """The number of past commits sent to a subscriber per read of the cluster state."""
 Commit = tuple[int, float, tuple[Changed, ...]]
 """One committed transaction: its store revision, its Unix time and the changed objects."""
-AT_ONCE = 250
+SNAPSHOT_BATCH = 250
 """The number of objects per message when the existing objects are sent to a new subscriber."""
 _NO_SPEC = TaskSpec()
-_SHOWN: tuple[Kind, ...] = ("service", "task", "node", "network", "volume", "secret", "config", "cluster")
+_EVENT_KINDS: tuple[Kind, ...] = (
+    "service",
+    "task",
+    "node",
+    "network",
+    "volume",
+    "secret",
+    "config",
+    "cluster",
+)
 """The kinds of object that have events."""
 
 
@@ -81,12 +90,12 @@ class Events:
         include_users = "user" in wanted or not (wanted or filters)
         kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
-        past: list[Commit] = []
+        replay: list[Commit] = []
 
         def subscribe(view: View) -> list[EventMessage]:
             self._subscribers.add(queue)
             if request.after:
-                past[:] = (entry for entry in self._history if entry[0] > request.after)
+                replay[:] = (entry for entry in self._history if entry[0] > request.after)
             if not request.snapshot:
                 return []
             return self._existing(
@@ -107,10 +116,10 @@ class Events:
         try:
             for message in await self._controller.read_latest(subscribe):
                 yield message
-            while past:
-                for message in await self._controller.read_latest(passed(*past[:REPLAYED])):
+            while replay:
+                for message in await self._controller.read_latest(passed(*replay[:REPLAY_BATCH])):
                     yield message
-                del past[:REPLAYED]
+                del replay[:REPLAY_BATCH]
             if request.marked:
                 yield EventMessage(action="replayed")
             while (entry := await queue.get()) is not None:
@@ -132,7 +141,7 @@ class Events:
             parts = [
                 part
                 for kind in kinds
-                for part in in_parts(view, kind, filter(access.sees, query.select(view, kind, filters)))
+                for part in in_batches(view, kind, filter(access.sees, query.select(view, kind, filters)))
             ]
             return [*(replace(exists, found=part) for part in parts), synced]
         found = [o for kind in kinds for o in query.select(view, kind, filters) if access.sees(o)]
@@ -159,13 +168,15 @@ def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
         for kind in chosen:
             query.check_filters(kind, filters)
         return chosen
-    fitting: list[Kind] = [kind for kind in _SHOWN if all(query.has_filter(kind, f.key) for f in filters)]
-    if not fitting:
+    supported: list[Kind] = [
+        kind for kind in _EVENT_KINDS if all(query.has_filter(kind, f.key) for f in filters)
+    ]
+    if not supported:
         raise Invalid(
             f"the filters {', '.join(f.key for f in filters)} apply to different object types: use only "
             "filters of one type"
         )
-    return fitting
+    return supported
 
 
 def _brief(obj: Object, view: View) -> Object:
@@ -179,13 +190,13 @@ def _brief(obj: Object, view: View) -> Object:
     return obj
 
 
-def in_parts(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListResponse]:
+def in_batches(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListResponse]:
     """Yield the objects of one kind in batches. The cluster record is skipped."""
     if kind == "cluster":
         return
     rest = iter(found)
-    while part := tuple(islice(rest, AT_ONCE)):
-        objects = tuple(blanked(_brief(each, view)) for each in part)
+    while part := tuple(islice(rest, SNAPSHOT_BATCH)):
+        objects = tuple(redacted(_brief(each, view)) for each in part)
         yield ListResponse(**{f"{kind}s": objects})  # pyright: ignore[reportArgumentType] - keyed by kind
 
 

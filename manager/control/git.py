@@ -74,7 +74,7 @@ class GitService:
 
     def _new_source(self, view: View, request: ConnectGitRequest, peer: Peer) -> GitSource:
         access = access_of(view, peer, self.clock.now())
-        access.judge_stack(view, DeployRequest(stack=request.stack))
+        access.authorize_stack(view, DeployRequest(stack=request.stack))
         if request.settings.privileged:
             access.need("admin", "give a repository access to the nodes")
         source = GitSource(
@@ -86,18 +86,18 @@ class GitService:
             webhook_key=self._new_key(),
             requested=True,
         )
-        former = view.get(GitSource, request.stack)
-        if former is None or former.settings.url != request.settings.url:
+        previous = view.get(GitSource, request.stack)
+        if previous is None or previous.settings.url != request.settings.url:
             return source
         return replace(
-            source, webhook_key=former.webhook_key, host_keys=former.host_keys, broken=former.broken
+            source, webhook_key=previous.webhook_key, host_keys=previous.host_keys, broken=previous.broken
         )
 
     def _new_key(self) -> bytes:
         return self.builder.seal(secrets.token_hex(32).encode())
 
     def _own_source(self, tx: Transaction, stack: str, peer: Peer) -> GitSource:
-        access_of(tx.view, peer, tx.now).judge_stack(tx.view, DeployRequest(stack=stack))
+        access_of(tx.view, peer, tx.now).authorize_stack(tx.view, DeployRequest(stack=stack))
         source = tx.view.get(GitSource, stack)
         if source is None:
             raise NotFound(

@@ -24,9 +24,9 @@ RESOLVE_TIMEOUT = 30.0
 """The timeout in seconds for pinning one image to its digest."""
 BUILT_TIMEOUT = 5.0
 """Seconds that a node has to report whether it has an image."""
-MOST_ASKED = 5
+MAX_FALLBACK_NODES = 5
 """The maximum number of other nodes that are asked to resolve an image when the leader's node cannot."""
-RESOLVES = 16
+MAX_CONCURRENT_LOOKUPS = 16
 """The most concurrent image lookups and node requests."""
 
 T = TypeVar("T")
@@ -60,8 +60,8 @@ class Images:
         answers = await self._resolve_all(sorted(wanted | explicit))
         found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
         failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
-        stays = pinned_before if keep or resolve == "changed" else {}
-        await self._refuse_missing([spec for spec in specs if not stays.get(spec.name)], failures)
+        kept_pins = pinned_before if keep or resolve == "changed" else {}
+        await self._refuse_missing([spec for spec in specs if not kept_pins.get(spec.name)], failures)
         warnings = [
             f"image {image} could not be resolved to a digest: services that already use it keep their "
             f"digest, and for other services each node will use its local image or pull the tag ({answer})"
@@ -71,11 +71,11 @@ class Images:
         results: list[ServiceSpec] = []
         for spec in specs:
             answer = found.get(_key(spec))
-            pin = answer["pinned"] if answer and _key(spec) in wanted else stays.get(spec.name, "")
+            pin = answer["pinned"] if answer and _key(spec) in wanted else kept_pins.get(spec.name, "")
             platforms = answer.get("platforms", ()) if answer else ()
             results.append(_with_platforms(_with_pin(spec, pin), services.get(spec.name), platforms))
         changed = [spec for spec in results if _has_new_digest(spec, services.get(spec.name))]
-        await self._controller.read(lambda view: _refuse_foreign(changed, view.nodes()))
+        await self._controller.read(lambda view: _refuse_unsupported_platforms(changed, view.nodes()))
         return results, warnings
 
     async def newest(self, spec: ServiceSpec) -> ServiceSpec:
@@ -96,10 +96,14 @@ class Images:
     ) -> None:
         """Raise Invalid if a running service would be updated to an image that no node can find, so that its tasks are
         not stopped in vain."""
-        doubtful = [spec for spec in specs if _key(spec) in failures]
-        places = await self._controller.read(lambda view: {s.name: _places(view, s) for s in doubtful})
-        running = [spec for spec in doubtful if places[spec.name]]
-        found = await asyncio.gather(*(self._found(_key(spec), places[spec.name]) for spec in running))
+        unresolved = [spec for spec in specs if _key(spec) in failures]
+        node_ids = await self._controller.read(
+            lambda view: {s.name: _running_nodes(view, s) for s in unresolved}
+        )
+        running = [spec for spec in unresolved if node_ids[spec.name]]
+        found = await asyncio.gather(
+            *(self._found_on_any_node(_key(spec), node_ids[spec.name]) for spec in running)
+        )
         if problems := [
             f"service {spec.name}: {failures[_key(spec)]}"
             for spec, known in zip(running, found, strict=True)
@@ -111,22 +115,22 @@ class Images:
                 "(On the command line, --no-resolve-image or --resolve-image never skips this check.)"
             )
 
-    async def _found(self, key: Key, places: Sequence[str]) -> bool:
+    async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
         """Return whether any node has the image locally, or one of the service's nodes finds it in the registry. The
         leader's own node may be unable to reach that registry."""
         image, auth = key
         nodes = await self._controller.read(_ready)
         answers = await asyncio.gather(
-            self._gathered([(node, InspectImage(name=image)) for node in nodes], BUILT_TIMEOUT),
-            self._gathered(
-                [(node, ResolveImage(reference=image, auth=auth)) for node in places[:MOST_ASKED]],
+            self._ask_nodes([(node, InspectImage(name=image)) for node in nodes], BUILT_TIMEOUT),
+            self._ask_nodes(
+                [(node, ResolveImage(reference=image, auth=auth)) for node in node_ids[:MAX_FALLBACK_NODES]],
                 RESOLVE_TIMEOUT,
             ),
         )
         return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
 
     async def _resolve_all(self, keys: Sequence[Key]) -> Mapping[Key, Resolved | PyswarmError]:
-        answers = await _some_at_a_time(partial(self._resolve, *key) for key in keys)
+        answers = await _gather_limited(partial(self._resolve, *key) for key in keys)
         return dict(zip(keys, answers, strict=True))
 
     async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
@@ -134,7 +138,7 @@ class Images:
         none, the leader's node asks the registry."""
         if builds := await self._builds(image):
             return max(builds, key=lambda build: (build["created"], build["pinned"]))
-        return await self._asked("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
+        return await self._ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
     async def _builds(self, image: str) -> list[Resolved]:
         """Ask each manager's node for a built image of this name, since users build on whichever manager they are
@@ -146,22 +150,24 @@ class Images:
         nodes = await self._controller.read(managers)
         if len(nodes) < 2:
             return []
-        question = ResolveImage(reference=image, built=True)
-        answers = await self._gathered([(node, question) for node in nodes], BUILT_TIMEOUT)
+        request = ResolveImage(reference=image, built=True)
+        answers = await self._ask_nodes([(node, request) for node in nodes], BUILT_TIMEOUT)
         return [answer for answer in answers if not isinstance(answer, PyswarmError)]
 
-    async def _gathered(
-        self, questions: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
+    async def _ask_nodes(
+        self, requests: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
     ) -> Sequence[Answer | PyswarmError]:
-        return await _some_at_a_time(partial(self._asked, *question, seconds) for question in questions)
+        return await _gather_limited(partial(self._ask_node, *request, seconds) for request in requests)
 
-    async def _asked(
-        self, node_id: str, question: NodeRequest[Answer], seconds: float
+    async def _ask_node(
+        self, node_id: str, request: NodeRequest[Answer], seconds: float
     ) -> Answer | PyswarmError:
         """Send a request to a node ("" for the leader's), and return its result or the error."""
         try:
             async with asyncio.timeout(seconds):
-                async for reply in self._command(_once(question.command(node_id, eof=False)), Peer("admin")):
+                async for reply in self._command(
+                    _single_message(request.command(node_id, eof=False)), Peer("admin")
+                ):
                     if reply.kind == "result":
                         return cast("Answer", json.loads(reply.text))
                     if reply.kind == "error":
@@ -173,17 +179,17 @@ class Images:
         return Unavailable("the node's agent closed the connection without responding")
 
 
-async def _some_at_a_time(works: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
-    free = asyncio.Semaphore(RESOLVES)
+async def _gather_limited(calls: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
+    free = asyncio.Semaphore(MAX_CONCURRENT_LOOKUPS)
 
-    async def in_turn(work: Callable[[], Awaitable[T]]) -> T:
+    async def limited(work: Callable[[], Awaitable[T]]) -> T:
         async with free:
             return await work()
 
-    return await asyncio.gather(*map(in_turn, works))
+    return await asyncio.gather(*map(limited, calls))
 
 
-async def _once(command: NodeCommand) -> AsyncIterator[NodeCommand]:
+async def _single_message(command: NodeCommand) -> AsyncIterator[NodeCommand]:
     yield command
 
 
@@ -197,7 +203,7 @@ def _ready(view: View) -> list[str]:
     return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
 
 
-def _places(view: View, spec: ServiceSpec) -> list[str]:
+def _running_nodes(view: View, spec: ServiceSpec) -> list[str]:
     """Return the nodes on which the service has running tasks."""
     service = view.by_name(Service, spec.name)
     tasks = view.tasks_of_service(service.id) if service is not None else ()
@@ -255,23 +261,23 @@ def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[
     return replace(spec, task=replace(spec.task, placement=placement, built_image=built))
 
 
-def _refuse_foreign(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
+def _refuse_unsupported_platforms(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
     """Raise Invalid if no node has a platform that a service's image supports. The check is skipped while any node has
     not yet reported its platform."""
     described = [node.description.platform for node in nodes]
     if not described or not all(each.architecture for each in described):
         return
-    have = sorted({f"{each.os}/{normal_architecture(each.architecture)}" for each in described})
+    available = sorted({f"{each.os}/{normal_architecture(each.architecture)}" for each in described})
     problems: list[str] = []
     for spec in specs:
         needs = [f"{each.os}/{each.architecture}" for each in spec.task.placement.image_platforms]
-        if needs and not spec.task.placement.platforms and not set(needs) & set(have):
+        if needs and not spec.task.placement.platforms and not set(needs) & set(available):
             image = spec.task.container.image.partition("@")[0]
             problems.append(f"service {spec.name}: image {image} is only available for {', '.join(needs)}")
     if problems:
         raise Invalid(
             "\n".join(problems)
-            + f"\nNothing was changed, because the cluster's nodes are {', '.join(have)}. Build the "
+            + f"\nNothing was changed, because the cluster's nodes are {', '.join(available)}. Build the "
             "image for that platform. To run it under emulation, skip this check with --no-resolve-image or "
             "--resolve-image never"
         )

@@ -19,13 +19,13 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
 
-QUEUE = 1_000
+MAX_QUEUED_LINES = 1_000
 """The number of log lines buffered for a slow client."""
-BATCHES = 8
+MAX_QUEUED_BATCHES = 8
 """The number of batches of log lines buffered for a slow client. Each is up to 256 KiB."""
 
 
-Seen = Callable[[View], Callable[[Object], bool]]
+Visibility = Callable[[View], Callable[[Object], bool]]
 """A function that returns a predicate for the objects that the caller may see. It is called again for each read,
 because permissions can change."""
 
@@ -36,30 +36,30 @@ def everything(view: View) -> Callable[[Object], bool]:
 
 
 async def stream_logs(
-    controller: Controller, broker: LogBroker, request: LogsRequest, seen: Seen = everything
+    controller: Controller, broker: LogBroker, request: LogsRequest, visible: Visibility = everything
 ) -> AsyncIterator[LogMessage]:
-    """Yield the requested log lines of the tasks that pass `seen`. Raises NotFound if a service or task does not
+    """Yield the requested log lines of the tasks that pass `visible`. Raises NotFound if a service or task does not
     exist."""
-    await controller.read(lambda view: _check(view, request, seen(view)))
-    source = Source(controller, broker, request, seen)
+    await controller.read(lambda view: _check(view, request, visible(view)))
+    source = Source(controller, broker, request, visible)
     async with contextlib.aclosing(source.follow() if request.follow else source.once()) as lines:
         async for line in lines:
             yield line
 
 
-def _check(view: View, request: LogsRequest, seen: Callable[[Object], bool]) -> None:
+def _check(view: View, request: LogsRequest, visible: Callable[[Object], bool]) -> None:
     for ref in request.services:
-        if (service := view.get(Service, ref)) is None or not seen(service):
+        if (service := view.get(Service, ref)) is None or not visible(service):
             raise NotFound(f"no such service: {ref}")
     for ref in request.tasks:
-        if (task := view.get(Task, ref)) is None or not seen(task):
+        if (task := view.get(Task, ref)) is None or not visible(task):
             raise NotFound(f"no such task: {ref}")
     for ref in request.nodes:
         if view.get(Node, ref) is None:
             raise NotFound(f"no such node: {ref}")
 
 
-def chosen(view: View, request: LogsRequest) -> list[Task]:
+def selected_tasks(view: View, request: LogsRequest) -> list[Task]:
     """Return the requested tasks that have been assigned to a node, oldest first."""
     tasks = [t for ref in request.services for t in view.tasks_of_service(ref)]
     tasks += [t for ref in request.tasks if (t := view.get(Task, ref)) is not None]
@@ -77,7 +77,7 @@ class Source:
     controller: Controller
     broker: LogBroker
     request: LogsRequest
-    seen: Seen = everything
+    seen: Visibility = everything
 
     async def _of_node(self, node_id: str, tasks: Sequence[Task]) -> AsyncGenerator[LogMessage]:
         by_id = {task.id: task for task in tasks}
@@ -100,19 +100,19 @@ class Source:
     @property
     def _depth(self) -> int:
         """The number of messages buffered for a slow reader."""
-        return BATCHES if self.request.batches else QUEUE
+        return MAX_QUEUED_BATCHES if self.request.batches else MAX_QUEUED_LINES
 
     async def once(self) -> AsyncGenerator[LogMessage]:
         """Yield the existing lines, merged by time."""
-        tasks = await self._chosen()
-        streams = [self._of_node(node_id, its) for node_id, its in by_node(tasks).items()]
+        tasks = await self._selected_tasks()
+        streams = [self._of_node(node_id, node_tasks) for node_id, node_tasks in by_node(tasks).items()]
         async with contextlib.aclosing(merged(streams)) as messages:
             async for message in messages:
                 yield message
 
-    async def _chosen(self) -> list[Task]:
+    async def _selected_tasks(self) -> list[Task]:
         return await self.controller.read(
-            lambda view: list(filter(self.seen(view), chosen(view, self.request)))
+            lambda view: list(filter(self.seen(view), selected_tasks(view, self.request)))
         )
 
     async def follow(self) -> AsyncGenerator[LogMessage]:
@@ -145,18 +145,18 @@ class Source:
     ) -> None:
         """Start reading each task's logs once the task is starting. A node that is asked earlier would return no lines
         and close the stream. Ends the stream when this manager is no longer the leader."""
-        seen: set[str] = set()
+        visible: set[str] = set()
         while True:
             await changed.wait()
             changed.clear()
             try:
-                tasks = [t for t in await self._chosen() if t.status.state >= TaskState.STARTING]
+                tasks = [t for t in await self._selected_tasks() if t.status.state >= TaskState.STARTING]
             except PyswarmError:
                 await lines.put(None)
                 raise
-            new = [task for task in tasks if task.id not in seen]
-            seen &= {task.id for task in tasks}
-            seen.update(task.id for task in new)
+            new = [task for task in tasks if task.id not in visible]
+            visible &= {task.id for task in tasks}
+            visible.update(task.id for task in new)
             for node_id, tasks in by_node(new).items():
                 readers.start(self._pump(node_id, tasks, lines), f"logs of {node_id}")
 

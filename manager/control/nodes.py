@@ -52,18 +52,18 @@ def check_quorum_without(view: View, leaving: Node) -> None:
     """Raise Conflict if demoting this manager would leave no manager or no quorum."""
     name = query.display_name(leaving)
     others = [n for n in view.nodes() if n.spec.role == "manager" and n.id != leaving.id]
-    staying = [n for n in others if n.manager_status is not None and n.manager_status.raft_id]
+    remaining = [n for n in others if n.manager_status is not None and n.manager_status.raft_id]
     if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
         return  # it is not a Raft member (yet)
-    if not staying:
+    if not remaining:
         raise Conflict(f"node {name} is the last manager of the cluster: promote another node first")
     reachable = [
-        n for n in staying if n.manager_status is not None and n.manager_status.reachability == "reachable"
+        n for n in remaining if n.manager_status is not None and n.manager_status.reachability == "reachable"
     ]
-    if 2 * len(reachable) <= len(staying):
-        lost = ", ".join(sorted(query.display_name(n) for n in staying if n not in reachable))
+    if 2 * len(reachable) <= len(remaining):
+        lost = ", ".join(sorted(query.display_name(n) for n in remaining if n not in reachable))
         raise Conflict(
-            f"without node {name} the managers would have no quorum: of the {len(staying)} remaining, only "
+            f"without node {name} the managers would have no quorum: of the {len(remaining)} remaining, only "
             f"{len(reachable)} can be reached (unreachable: {lost}): restart the unreachable managers, or demote "
             "them first"
         )

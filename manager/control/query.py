@@ -72,25 +72,27 @@ def display_name(obj: Object) -> str:
     return unique_name(obj) or obj.id
 
 
-def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lambda obj: True) -> Object:
-    """Find exactly one object that is not removed and that the caller may see (`seen`): by full id, then by name, then
-    by id prefix.
+def find(view: View, kind: Kind, ref: str, visible: Callable[[Object], bool] = lambda obj: True) -> Object:
+    """Find exactly one object that is not removed and that the caller may see (`visible`): by full id, then by name,
+    then by id prefix.
 
     Raises NotFound, or Conflict if several match."""
     if not ref:
         raise Invalid(f"the {kind} name or id is empty")
     exact = view.get(kind, ref)
-    if exact is not None and seen(exact) and not removed(exact):
+    if exact is not None and visible(exact) and not removed(exact):
         return exact
     named = view.by_name(Service, ref) if kind == "service" else None
-    if named is not None and named.spec.name == ref and seen(named) and not removed(named):
+    if named is not None and named.spec.name == ref and visible(named) and not removed(named):
         return named
-    everything = [each for each in objects(view, kind) if seen(each) and not removed(each)]
+    everything = [each for each in objects(view, kind) if visible(each) and not removed(each)]
     for matches in (
-        _up([o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]),
+        _prefer_up(
+            [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]
+        ),
         [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # users never see volume ids
     ):
-        live = _live(matches)
+        live = _prefer_live(matches)
         if len(live) == 1:
             return live[0]
         if len(live) > 1:
@@ -98,13 +100,13 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
     raise NotFound(f"no such {kind}: {ref}{did_you_mean(ref, map(display_name, everything))}")
 
 
-def _up(namesakes: list[Object]) -> list[Object]:
+def _prefer_up(same_name: list[Object]) -> list[Object]:
     """Narrow nodes with the same name down to those that are up. A machine that has left and joined again has two
     records with one name."""
-    return [o for o in namesakes if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or namesakes
+    return [o for o in same_name if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or same_name
 
 
-def _live(matches: list[Object]) -> list[Object]:
+def _prefer_live(matches: list[Object]) -> list[Object]:
     """Narrow several matching tasks down to those that are meant to run."""
     if len(matches) > 1:
         running = [o for o in matches if not isinstance(o, Task) or o.desired_state <= TaskState.RUNNING]
@@ -262,14 +264,14 @@ def _has_slot(view: View, service: Service, name: str) -> bool:
     slot = name.rpartition(".")[2]
     if service.replicas == 0 or (slot.isdecimal() and int(slot) <= service.replicas):
         return True
-    return any(_means(task, name) for task in view.tasks_of_service(service.id))
+    return any(_task_mounts(task, name) for task in view.tasks_of_service(service.id))
 
 
 def _mounts(service: Service, name: str) -> bool:
     return any(m.type == "volume" and m.source == name for m in service.spec.task.container.mounts)
 
 
-def _means(task: Task, name: str) -> bool:
+def _task_mounts(task: Task, name: str) -> bool:
     wanted = task.desired_state < TaskState.REMOVE
     return wanted and any(volume_name(task, mount) == name for mount in task.spec.container.mounts)
 
@@ -308,7 +310,7 @@ _FILTERS: Mapping[Kind, Mapping[str, Matcher]] = {
 }
 
 
-_ALL = ("label", "node.label")
+_MATCH_ALL_KEYS = ("label", "node.label")
 """The filter keys for which an object must match all given values."""
 
 
@@ -324,12 +326,12 @@ def _passing(kind: Kind, filters: Sequence[Filter], view: View) -> Callable[[Obj
         by_key.setdefault(item.key, []).append(item.value)
     table = _FILTERS[kind]
     return lambda obj: all(
-        (all if key in _ALL else any)(table[key](obj, value, view) for value in values)
+        (all if key in _MATCH_ALL_KEYS else any)(table[key](obj, value, view) for value in values)
         for key, values in by_key.items()
     )
 
 
-def here(filters: Sequence[Filter], node_id: str) -> tuple[Filter, ...]:
+def resolve_self(filters: Sequence[Filter], node_id: str) -> tuple[Filter, ...]:
     """Return the filters with `node=self` replaced by the id of the manager that received the request."""
     return tuple(
         replace(each, value=node_id) if (each.key, each.value) == ("node", "self") else each
@@ -374,9 +376,9 @@ def stack_sizes(services: Sequence[Object]) -> tuple[StackSize, ...]:
     return tuple(StackSize(name=name, services=count) for name, count in sorted(found.items()))
 
 
-PAGE = 5_000
+PAGE_SIZE = 5_000
 """The number of objects per page of a list response. Each is a few kilobytes."""
-FILES = 20
+CONFIG_PAGE_SIZE = 20
 """The number of configs per page of a list response. Each can be up to 1 MiB."""
 
 
@@ -389,7 +391,7 @@ def page(found: Sequence[Object], kind: Kind, after: str | None) -> tuple[Sequen
         start = bisect_right(found, tuple(json.loads(after)), key=_order) if after else 0
     except (ValueError, TypeError):
         raise Invalid(f"{after!r} is not a valid page cursor") from None
-    part = found[start : start + (FILES if kind == "config" else PAGE)]
+    part = found[start : start + (CONFIG_PAGE_SIZE if kind == "config" else PAGE_SIZE)]
     more = start + len(part) < len(found)
     return part, json.dumps(_order(part[-1])) if more else ""
 

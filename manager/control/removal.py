@@ -78,11 +78,13 @@ def users_of(view: View, obj: Object) -> list[str]:
 def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
     users = users_of(view, obj)
     if users:
-        what = type(obj).__name__.lower()
+        kind_name = type(obj).__name__.lower()
         if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
             services = "services" if len(users) > 1 else "service"
-            raise InUse(f"{what} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}")
-        raise InUse(f"{what} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
+            raise InUse(
+                f"{kind_name} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}"
+            )
+        raise InUse(f"{kind_name} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
     if isinstance(obj, Secret):
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
         if names := ", ".join(volume.spec.name for volume in needed):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from manager.orchestrator.jobs_state import room
+from manager.orchestrator.jobs_state import free_slots
 from manager.orchestrator.slots import ServiceContext, Slot, completed, create, group, release
 from manager.orchestrator.tasks import paused
 from manager.planner import Transaction
@@ -29,7 +29,7 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
     tasks = of_service(service, tx.view.tasks_of_service(service.id))
     failed = [slot for slot in group(tasks).values() if _has_failed(context, slot)]
     resumes = paused(service)
-    for slot in failed[: room(service, tasks, tx.now, besides={slot.key for slot in failed})]:
+    for slot in failed[: free_slots(service, tasks, tx.now, exclude={slot.key for slot in failed})]:
         for waiting in filter(context.clean, slot.live):
             context.set_desired_state(slot, waiting, TaskState.SHUTDOWN)
         create(context, slot, "replacing" if slot.runs else "filling" if resumes else "")
@@ -66,11 +66,11 @@ def _restarted(service: Service, now: float) -> UpdateStatus:
     """Return the status of a paused update as if it had just started, so that earlier failures no longer count against
     it."""
     assert service.update_status is not None
-    back = service.update_status.state == "rollback_paused"
+    rolling_back = service.update_status.state == "rollback_paused"
     status = replace(
         service.update_status,
-        state="rollback_started" if back else "updating",
+        state="rollback_started" if rolling_back else "updating",
         started_at=now,
         progressed_at=now,
     )
-    return with_update_reason(status, reason(Code.ROLLING_BACK if back else Code.UPDATING), None, now)
+    return with_update_reason(status, reason(Code.ROLLING_BACK if rolling_back else Code.UPDATING), None, now)

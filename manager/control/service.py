@@ -18,19 +18,19 @@ from typing import TypeVar, cast
 from manager.control import desired, nodes, query, removal, stacks, volumes
 from manager.control.auth import command_permissions
 from manager.control.auth.rbac import Access, access_of, stack_of
-from manager.control.auth.redaction import blanked, box
-from manager.control.auth.users import UserService, shown, users_of
+from manager.control.auth.redaction import box, redacted
+from manager.control.auth.users import UserService, redacted_user, users_of
 from manager.control.auth.users import named as named_user
 from manager.control.builds import BuildTracker
 from manager.control.certificates import DomainService
-from manager.control.desired import StillThere
+from manager.control.desired import RemovalPending
 from manager.control.events import Events
 from manager.control.git import GitService
 from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
 from manager.control.notifications import ChannelService
 from manager.control.stacks import Builder
-from manager.control.ui_certificate import with_page_key
+from manager.control.ui_certificate import with_ui_key
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
@@ -210,25 +210,25 @@ class Control:
             lambda view: query.find(view, kind, ref, self._access(view, peer).sees)
         )
 
-    def _as(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+    def _authorized(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
         """Wrap a state change so that it runs with the caller's permissions. If it changes an object that the caller
         may not change, it raises PermissionDenied and has no effect."""
 
-        def judged(tx: Transaction) -> T:
+        def authorized(tx: Transaction) -> T:
             access = self._access(tx.view, peer)
             tx.by = access.name
             result = mutation(tx)
-            access.judge(tx.view, tx.changes)
+            access.authorize(tx.view, tx.changes)
             return result
 
-        return judged
+        return authorized
 
     def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
-        """Wrap a change of one object so that it runs with the caller's permissions (see `_as`). A change to a stack's
-        service is also recorded as a revision of that stack."""
+        """Wrap a change of one object so that it runs with the caller's permissions (see `_authorized`). A change to a
+        stack's service is also recorded as a revision of that stack."""
 
         def recorded(tx: Transaction) -> T:
-            result = self._as(peer, mutation)(tx)
+            result = self._authorized(peer, mutation)(tx)
             history.record_changes(tx, self._builder)
             return result
 
@@ -244,7 +244,7 @@ class Control:
         cluster = view.cluster
         nodes = list(view.nodes())
         return InfoResponse(
-            cluster=cast("Cluster", blanked(cluster)) if cluster is not None else None,
+            cluster=cast("Cluster", redacted(cluster)) if cluster is not None else None,
             node_id=self._own.node_id,
             node_addr=self._own.node_addr,
             is_leader=True,
@@ -259,16 +259,16 @@ class Control:
             manager_addresses=tuple(self._own.managers()),
             state_dir=self._own.state_dir,
             run_dir=self._own.run_dir,
-            user=next((shown(user) for user in users_of(view) if user.id == access.user_id), None),
+            user=next((redacted_user(user) for user in users_of(view) if user.id == access.user_id), None),
         )
 
     async def list(self, request: ListRequest, peer: Peer) -> ListResponse:
         kind = query.kind_named(request.kind)
-        filters = query.here(request.filters, self._own.node_id)
+        filters = query.resolve_self(request.filters, self._own.node_id)
 
         def listed(view: View) -> ListResponse:
-            seen = self._access(view, peer).sees
-            selected = [o for o in query.select(view, kind, filters) if seen(o) and not query.removed(o)]
+            visible = self._access(view, peer).sees
+            selected = [o for o in query.select(view, kind, filters) if visible(o) and not query.removed(o)]
             if request.by_stack:
                 return ListResponse(
                     stacks=query.stack_sizes(selected), revision=self._controller.state.revision
@@ -276,7 +276,7 @@ class Control:
             part, following = query.page(selected, kind, request.after)
             counted = [o for o in part if isinstance(o, Service)] if request.counted else ()
             return ListResponse(
-                **{f"{kind}s": tuple(map(blanked, part))},  # pyright: ignore[reportArgumentType]
+                **{f"{kind}s": tuple(map(redacted, part))},  # pyright: ignore[reportArgumentType]
                 revision=self._controller.state.revision,
                 next=following,
                 counts=tuple(query.counts(view, each) for each in counted),
@@ -317,11 +317,11 @@ class Control:
         credentials, so it is skipped if the caller does not own all of these services; such a request is refused later
         anyway."""
 
-        def theirs(view: View) -> bool:
+        def caller_owns_all(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
             return all(self._access(view, peer).may("operator", stack_of(each)) for each in found)
 
-        allowed = peer.role != "user" or await self._controller.read(theirs)
+        allowed = peer.role != "user" or await self._controller.read(caller_owns_all)
         return await self._images.pinned(specs, resolve if allowed else "never", keep=keep)
 
     async def _when_free(self, mutation: Callable[[Transaction], T]) -> T:
@@ -331,11 +331,11 @@ class Control:
         while True:
             try:
                 return await self._controller.submit(mutation)
-            except StillThere as refusal:
+            except RemovalPending as refusal:
                 left = end - self._clock.monotonic()
                 if left <= 0:
                     raise
-                await within(left, self._controller.until(refusal.is_over))
+                await within(left, self._controller.until(refusal.is_gone))
 
     def _create(self, tx: Transaction, spec: SpecBox, id: str, peer: Peer) -> Object:
         kind = _kind_in(spec)
@@ -359,10 +359,10 @@ class Control:
     async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
         if spec.service is not None and not request.rollback:
-            asked = spec.service
+            requested = spec.service
             if request.previous_login:
-                asked = await self._controller.read(partial(desired.with_previous_login, asked))
-            pinned, _ = await self._pinned(peer, [asked], request.resolve_image)
+                requested = await self._controller.read(partial(desired.with_previous_login, requested))
+            pinned, _ = await self._pinned(peer, [requested], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
         return box(
@@ -372,7 +372,7 @@ class Control:
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self._access(tx.view, peer)
         obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
-        access.judge_owner(obj)  # before its content is compared with the request
+        access.authorize_owner(obj)  # before its content is compared with the request
         if request.version and request.version != obj.meta.version:
             raise Conflict(
                 f"{request.kind} {query.display_name(obj)} was changed meanwhile by another request: read it "
@@ -385,10 +385,10 @@ class Control:
             case Node() if spec.node is not None:
                 return nodes.update_node(tx, obj, spec.node)
             case Cluster() if spec.cluster is not None:
-                wanted = with_page_key(obj.spec, spec.cluster, self._builder.seal)
+                wanted = with_ui_key(obj.spec, spec.cluster, self._builder.seal)
                 return desired.update_cluster(tx, obj, wanted, lambda c: self._own.locked(c, False))
             case Volume() if request.back_up:
-                return volumes.ask_for_backup(tx, obj)
+                return volumes.request_backup(tx, obj)
             case Volume() if request.snapshot:
                 return volumes.restore_volume(
                     tx, obj, request.snapshot, request.node or "", only=request.only
@@ -432,7 +432,7 @@ class Control:
         services, warnings = await self._pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
         await self.supervisor.advance(request.stack)
-        deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
+        deploy = self._authorized(peer, lambda tx: self._deploy(tx, request, peer))
         response = await self._when_free(partial(_dry_run, deploy) if request.dry_run else deploy)
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
         backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
@@ -467,7 +467,7 @@ class Control:
 
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = self._access(tx.view, peer)
-        access.judge_stack(tx.view, request)
+        access.authorize_stack(tx.view, request)
         if request.release.git_attempt:
             return git_sources.deploy(tx, self._builder, request, access)
         return git_sources.with_note(
@@ -477,12 +477,12 @@ class Control:
     async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
         def roll_back(tx: Transaction) -> DeployResponse:
             access = self._access(tx.view, peer)
-            access.judge_stack(tx.view, DeployRequest(stack=request.stack))
+            access.authorize_stack(tx.view, DeployRequest(stack=request.stack))
             response = deploys.rollback(tx, self._builder, request.stack, request.number, access)
             return git_sources.pause_after_rollback(tx, request.stack, response)
 
         await self.supervisor.advance(request.stack)
-        mutation = self._as(peer, roll_back)
+        mutation = self._authorized(peer, roll_back)
         return await self._when_free(partial(_dry_run, mutation) if request.dry_run else mutation)
 
     async def revisions(self, request: RevisionsRequest, peer: Peer) -> RevisionsResponse:
@@ -502,12 +502,12 @@ class Control:
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         return await self._controller.submit(
-            self._as(peer, lambda tx: stacks.remove_stack(tx, request.stack))
+            self._authorized(peer, lambda tx: stacks.remove_stack(tx, request.stack))
         )
 
     async def join_tokens(self, request: RotateRequest, peer: Peer) -> JoinTokensResponse:
         if request.worker_token or request.manager_token:
-            await self._controller.submit(self._as(peer, lambda tx: self._rotate(tx, request)))
+            await self._controller.submit(self._authorized(peer, lambda tx: self._rotate(tx, request)))
         cluster = await self._controller.read_latest(_cluster)
         worker, manager = self._own.tokens(cluster)
         return JoinTokensResponse(worker=worker, manager=manager, addresses=tuple(self._own.join_addresses()))
@@ -546,7 +546,7 @@ class Control:
                 raise Conflict("the cluster's settings were changed meanwhile by another request: try again")
             tx.put(changed)
 
-        await self._controller.submit(self._as(peer, write))
+        await self._controller.submit(self._authorized(peer, write))
         return Empty()
 
     async def unlock_key(self, request: UnlockKeyRequest, peer: Peer) -> UnlockKeyResponse:
@@ -562,7 +562,7 @@ class Control:
             tx.put(self._own.locked(cluster, True))
 
         if request.rotate:
-            await self._controller.submit(self._as(peer, rotate))
+            await self._controller.submit(self._authorized(peer, rotate))
         return UnlockKeyResponse(key=self._own.unlock_key(await self._controller.read_latest(_cluster)))
 
     def _rotate(self, tx: Transaction, request: RotateRequest) -> None:
@@ -572,10 +572,10 @@ class Control:
     # ------------------------------------------------------------------------------ streams
 
     async def logs(self, request: LogsRequest, peer: Peer) -> AsyncIterator[LogMessage]:
-        def seen(view: View) -> Callable[[Object], bool]:
+        def visible(view: View) -> Callable[[Object], bool]:
             return self._access(view, peer).sees
 
-        async for message in stream_logs(self._controller, self._broker, request, seen):
+        async for message in stream_logs(self._controller, self._broker, request, visible):
             yield message
 
     async def exec(
@@ -625,43 +625,47 @@ class Control:
                 async for answer in conversation.answers():
                     if (reply := answer.reply) is not None:
                         note(reply)
-                        yield await self._shown(first.verb, reply, peer)
+                        yield await self._filter_reply(first.verb, reply, peer)
                         if reply.kind in ("result", "error"):
                             return
             raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
-    async def _shown(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
-        if verb not in command_permissions.SHOWN or reply.kind != "result":
+    async def _filter_reply(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
+        if verb not in command_permissions.ROW_FILTERS or reply.kind != "result":
             return reply
         return await self._controller.read(
-            lambda view: command_permissions.shown(self._access(view, peer), view, verb, reply)
+            lambda view: command_permissions.filter_reply(self._access(view, peer), view, verb, reply)
         )
 
     async def stats(self, request: StatsRequest, peer: Peer) -> StatsResponse:
-        figures = self._dispatcher.stats
-        wanted = await self._controller.read(lambda view: self._measured(view, request.tasks, peer))
-        return StatsResponse(stats=tuple(figures[task] for task in wanted if task in figures))
+        latest = self._dispatcher.stats
+        wanted = await self._controller.read(lambda view: self._visible_stats(view, request.tasks, peer))
+        return StatsResponse(stats=tuple(latest[task] for task in wanted if task in latest))
 
     async def figures(self, request: FiguresRequest, peer: Peer) -> AsyncIterator[FiguresResponse]:
-        past = True
+        with_history = True
         while True:
-            yield await self._controller.read(partial(self._used, request.services, past, peer))
-            past = False
+            yield await self._controller.read(
+                partial(self._current_usage, request.services, with_history, peer)
+            )
+            with_history = False
             await asyncio.sleep(USAGE_PERIOD)
 
-    def _used(self, services: Sequence[str], past: bool, peer: Peer, view: View) -> FiguresResponse:
+    def _current_usage(
+        self, services: Sequence[str], with_history: bool, peer: Peer, view: View
+    ) -> FiguresResponse:
         """Return the current resource usage of the services that the caller may see."""
         access, used = self._access(view, peer), self._dispatcher.figures
         if access.everything:
-            return used.now(services, past=past)
+            return used.now(services, with_history=with_history)
 
-        def seen(id: str) -> bool:
+        def visible(id: str) -> bool:
             return (service := view.get(Service, id)) is not None and access.sees(service)
 
-        found = used.now(list(filter(seen, services)), past=past)
-        return replace(found, services=tuple(use for use in found.services if seen(use.id)))
+        found = used.now(list(filter(visible, services)), with_history=with_history)
+        return replace(found, services=tuple(use for use in found.services if visible(use.id)))
 
-    def _measured(self, view: View, tasks: Sequence[str], peer: Peer) -> Sequence[str]:
+    def _visible_stats(self, view: View, tasks: Sequence[str], peer: Peer) -> Sequence[str]:
         """Return the requested tasks whose stats the caller may see."""
         access, wanted = self._access(view, peer), tasks or sorted(self._dispatcher.stats)
         if access.everything:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from manager.control import query
 from manager.control.data_warnings import data_warnings
 from manager.control.desired import (
-    StillThere,
+    RemovalPending,
     changed_service,
     check_addresses,
     check_free,
@@ -111,7 +111,7 @@ class Builder:
         def attempt(work: Callable[[], DeployAction]) -> bool:
             try:
                 actions.append(work())
-            except StillThere:
+            except RemovalPending:
                 raise
             except PyswarmError as error:
                 problems.append(str(error))
@@ -135,16 +135,16 @@ class Builder:
                 lambda spec=service: _deploy_service(tx, _renamed(_without_networks(spec, refused), names))
             )
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
-        there = [service for service in deployed if service is not None]
-        problems += _port_problems(tx.view, there)
+        existing = [service for service in deployed if service is not None]
+        problems += _port_problems(tx.view, existing)
         unprotected = volume_groups.problems(request.volumes, request.services)
         problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
         if problems:
             raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
-        warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(list(tx.view.nodes()), there)]
+        warnings += [*notes_on_volumes(tx.view, existing), *notes_on_sockets(list(tx.view.nodes()), existing)]
         warnings += notes_on_protection(tx.view, request.volumes)
         changed = {action.id for action in actions if action.action != "unchanged"}
-        warnings += data_warnings(tx.view, (service for service in there if service.id in changed))
+        warnings += data_warnings(tx.view, (service for service in existing if service.id in changed))
         if request.prune:
             actions += self._prune(tx, request, names, warnings)
         return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))
@@ -203,8 +203,8 @@ class Builder:
         new object, because payloads are immutable."""
         kind: Kind = "secret" if cls is Secret else "config"
         named = tx.view.by_name(cls, spec.name)
-        there = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
-        current = next((each for each in there if self.content(each) == spec.data), None)
+        existing = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
+        current = next((each for each in existing if self.content(each) == spec.data), None)
         if current is not None:
             names[kind, spec.name] = current.spec.name
             labels = _labels_of_version(spec, current)
@@ -214,12 +214,12 @@ class Builder:
             return DeployAction(kind=kind, name=current.spec.name, id=current.id, action=action)
         name, action = spec.name, "create"
         if named is not None:
-            name = f"{spec.name}-{_version_mark(tx.view, spec)}"
+            name = f"{spec.name}-{_version_suffix(tx.view, spec)}"
             spec = replace(spec, name=name, labels={**spec.labels, VERSION_OF_LABEL: spec.name})
             action = "update"
-        made = self.secret(tx, spec) if isinstance(spec, SecretSpec) else self.config(tx, spec)
+        created = self.secret(tx, spec) if isinstance(spec, SecretSpec) else self.config(tx, spec)
         names[kind, spec.labels.get(VERSION_OF_LABEL, spec.name)] = name
-        return DeployAction(kind=kind, name=name, id=made.id, action=action)
+        return DeployAction(kind=kind, name=name, id=created.id, action=action)
 
     def _prune(
         self,
@@ -272,7 +272,7 @@ def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) 
     return spec.labels if base is None else {**spec.labels, VERSION_OF_LABEL: base}
 
 
-def _version_mark(view: View, spec: SecretSpec | ConfigSpec) -> str:
+def _version_suffix(view: View, spec: SecretSpec | ConfigSpec) -> str:
     """Return the name suffix for a new version of a secret or config. A secret's suffix is random and not a digest,
     because names are visible and a short password could be guessed from its digest."""
     if isinstance(spec, SecretSpec):

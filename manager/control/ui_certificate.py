@@ -12,15 +12,15 @@ from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
 
 
-def with_page_key(now: ClusterSpec, wanted: ClusterSpec, seal: Callable[[bytes], bytes]) -> ClusterSpec:
+def with_ui_key(current: ClusterSpec, wanted: ClusterSpec, seal: Callable[[bytes], bytes]) -> ClusterSpec:
     """Return the web UI settings to store, with the certificate's private key encrypted. Clients never see the key, so
     the existing key is kept unless a new one is given. Raises Invalid if the key does not match the certificate."""
     if not wanted.ui_cert:
         return replace(wanted, ui_key=b"")
     if not wanted.ui_key:
-        if wanted.ui_cert != now.ui_cert:
+        if wanted.ui_cert != current.ui_cert:
             raise Invalid("the web UI's certificate needs its key: specify it with --ui-key FILE")
-        return replace(wanted, ui_key=now.ui_key)
+        return replace(wanted, ui_key=current.ui_key)
     _check(wanted.ui_cert, wanted.ui_key)
     return replace(wanted, ui_key=seal(wanted.ui_key))
 

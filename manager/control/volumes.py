@@ -6,17 +6,23 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.control import query
-from manager.orchestrator.volume_migration import begun, left_behind, together, users
+from manager.orchestrator.volume_migration import move_group, stranded_service, users, with_new_move
 from manager.orchestrator.volume_replication import (
     consistency_group,
     copy_on,
+    replica_shortfall,
     started_from_copy,
-    too_few,
     with_new_series,
 )
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
-from manager.scheduler.volume_affinity import leaving, roams, spread_out, waiting_for_volume, writers
+from manager.scheduler.volume_affinity import (
+    in_final_sync,
+    is_unbound,
+    spread_out,
+    waiting_for_volume,
+    writers,
+)
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
@@ -73,25 +79,25 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: the node is {reason}")
     if volume.node_id == to.id:
         return volume
-    group = together(tx.view, volume)
+    group = move_group(tx.view, volume)
     if restored := [each.spec.name for each in group if each.move is not None and each.move.snapshot]:
         raise Conflict(f"volume {restored[0]} is being restored: move it when that is done")
-    if reason := left_behind(tx.view, group, to):
+    if reason := stranded_service(tx.view, group, to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
     for each in group:
-        tx.put(begun(each, to.id, volume.id, tx.now))
+        tx.put(with_new_move(each, to.id, volume.id, tx.now))
     return tx.view.by_name(Volume, name) or volume
 
 
-def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
+def request_backup(tx: Transaction, volume: Volume) -> Volume:
     """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable."""
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(volume.spec.name))
     if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
-    asked = replace(volume, backups=replace(volume.backups, asked=tx.now))
-    tx.put(asked)
-    return asked
+    requested = replace(volume, backups=replace(volume.backups, asked=tx.now))
+    tx.put(requested)
+    return requested
 
 
 def restore_volume(
@@ -110,8 +116,8 @@ def restore_volume(
             f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )
     wanted = query.find(tx.view, "node", node).id if node else volume.node_id
-    fitting = _fitting(tx.view, volume)
-    to = tx.view.get(Node, wanted) or next(iter(fitting), None)
+    eligible = _eligible_nodes(tx.view, volume)
+    to = tx.view.get(Node, wanted) or next(iter(eligible), None)
     if to is None:
         raise Conflict(
             f"volume {name} cannot be restored: no node can run its services; specify a node with --node"
@@ -121,14 +127,14 @@ def restore_volume(
     if reason := node_reason((), to):
         raise Conflict(f"{refused}: the node is {reason}; specify another node with --node")
     # After the loss of all machines no node may fit the services, but restoring the data comes first
-    if fitting and to not in fitting:
+    if eligible and to not in eligible:
         raise Conflict(
-            f"{refused}: the volume's services may not run there; they can run on {fitting[0].description.hostname}"
+            f"{refused}: the volume's services may not run there; they can run on {eligible[0].description.hostname}"
         )
-    if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, group, to)):
+    if in_use and to.id != volume.node_id and (reason := stranded_service(tx.view, group, to)):
         raise Conflict(f"{refused}: {reason}")
     # A group always fetches first, so that no volume is replaced unless all backups are there.
-    phase = "copying" if len(group) > 1 or (in_use and not leaving(volume)) else "stopping"
+    phase = "copying" if len(group) > 1 or (in_use and not in_final_sync(volume)) else "stopping"
     move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
     for each in group:
         tx.put(
@@ -139,10 +145,10 @@ def restore_volume(
     return tx.view.get(Volume, volume.id) or volume
 
 
-def _fitting(view: View, volume: Volume) -> list[Node]:
+def _eligible_nodes(view: View, volume: Volume) -> list[Node]:
     """Return the nodes on which the volume's services may run."""
-    having = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
-    services = [each for each in having if each.spec.mode.kind.startswith("replicated")]
+    mounting = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    services = [each for each in mounting if each.spec.mode.kind.startswith("replicated")]
     wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
     return [node for node in view.nodes() if not node_reason(wanted, node)]
 
@@ -187,21 +193,21 @@ def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
 
 def _note(view: View, service: Service, mount: Mount) -> str:
     name, volume = mount.source, view.by_name(Volume, mount.source)
-    elsewhere = roams(volume, mount)
-    if (volume is not None and volume.scattered) or (not elsewhere and spread_out(view, name, volume)):
+    unbound = is_unbound(volume, mount)
+    if (volume is not None and volume.scattered) or (not unbound and spread_out(view, name, volume)):
         return (
             f"volume {name}: each node has its own volume, with only the data that {service.spec.name} writes "
             "on that node; set `x-pyswarm: {per_node: true}` on the volume if this is intended, or "
             "`per_node: false` to run all tasks on one node"
         )
-    if elsewhere:
+    if unbound:
         return ""
     if volume is not None and volume.node_id:
         node = view.get(Node, volume.node_id)
         reason = node_reason(service.spec.task.placement.constraints, node)
         if not reason:
-            lack = too_few(view, volume)
-            return f"volume {name}: {lack}" if lack else ""
+            shortfall = replica_shortfall(view, volume)
+            return f"volume {name}: {shortfall}" if shortfall else ""
         waiting = waiting_for_volume(view, name, volume.node_id, reason)
         return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
     if service.replicas > 1 and writers(view, name):
@@ -224,17 +230,17 @@ def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
 def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
     spec, group = volume.spec, consistency_group(view, volume)
     for other in (each.spec for each in group if writers(view, each.spec.name)):
-        for what, has, lacks in (
+        for protection, protected, unprotected in (
             ("copies", spec.copies > 1, other.copies <= 1),
             ("backup", spec.backup is not None, other.backup is None),
         ):
-            if has and lacks:
+            if protected and unprotected:
                 yield (
-                    f"volume {other.name} has no {what}, although it is used together with {spec.name}: set "
-                    f"`{what}` on both volumes"
+                    f"volume {other.name} has no {protection}, although it is used together with {spec.name}: set "
+                    f"`{protection}` on both volumes"
                 )
     home = view.get(Node, volume.node_id)
-    nodes = [home] if home is not None else _fitting(view, volume)
+    nodes = [home] if home is not None else _eligible_nodes(view, volume)
     slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
     if slow:
         names = ", ".join(

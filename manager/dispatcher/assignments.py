@@ -12,7 +12,12 @@ from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
 from manager.dispatcher.tables import IngressTable, Tables
-from manager.dispatcher.task_dependencies import Needs, is_dispatched, needs_of, preflight_successors
+from manager.dispatcher.task_dependencies import (
+    Dependencies,
+    dependencies_of,
+    is_dispatched,
+    preflight_successors,
+)
 from manager.proxy_nodes import runs_proxy
 from manager.state import Changed, View
 from pyswarm.objects import (
@@ -45,7 +50,7 @@ class _NodeState:
     """The assignments that a node has been sent."""
 
     tasks: dict[str, Task]
-    needs: Needs
+    needs: Dependencies
     networks: dict[str, int]
     """The version number of each network's table."""
     ingress: int | None
@@ -65,7 +70,7 @@ def assignments_for(view: View, node_id: str) -> Assignments:
 
 def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     tasks = _tasks_of(view, node_id)
-    needs = needs_of(view, tasks.values())
+    needs = dependencies_of(view, tasks.values())
     node = view.node(node_id)
     ingress = tables.ingress.number if serves_ingress(view, node) else None
     proxy = bool(tables.proxy) and runs_proxy(view, node)
@@ -85,95 +90,99 @@ def _tasks_of(view: View, node_id: str) -> dict[str, Task]:
     return {task.id: task for task in tasks}
 
 
-def _complete(now: _NodeState, tables: Tables) -> Assignments:
+def _complete(current: _NodeState, tables: Tables) -> Assignments:
     return Assignments(
         complete=True,
-        tasks=tuple(now.tasks.values()),
-        successors=tuple(now.successors.values()),
-        secrets=tuple(now.needs.secrets[id] for id in sorted(now.needs.secrets)),
-        configs=tuple(now.needs.configs[id] for id in sorted(now.needs.configs)),
-        volumes=tuple(now.needs.volumes[id] for id in sorted(now.needs.volumes)),
-        networks=tuple(tables.networks[id].value for id in now.networks),
-        ingress=tables.ingress.value if now.ingress is not None else (),
-        proxy=tables.proxy.value if now.proxy else None,
+        tasks=tuple(current.tasks.values()),
+        successors=tuple(current.successors.values()),
+        secrets=tuple(current.needs.secrets[id] for id in sorted(current.needs.secrets)),
+        configs=tuple(current.needs.configs[id] for id in sorted(current.needs.configs)),
+        volumes=tuple(current.needs.volumes[id] for id in sorted(current.needs.volumes)),
+        networks=tuple(tables.networks[id].value for id in current.networks),
+        ingress=tables.ingress.value if current.ingress is not None else (),
+        proxy=tables.proxy.value if current.proxy else None,
     )
 
 
-def _delta(before: _NodeState, now: _NodeState, tables: Tables) -> Assignments | None:
+def _delta(before: _NodeState, current: _NodeState, tables: Tables) -> Assignments | None:
     """Return the changes to send to a node whose last assignments were `before`, or None if nothing has changed."""
-    whole, changes = _table_changes(before.networks, now.networks, tables)
-    ingress, ingress_changes = _ingress_changes(before.ingress, now.ingress, tables.ingress)
+    full_tables, changes = _table_changes(before.networks, current.networks, tables)
+    ingress, ingress_changes = _ingress_changes(before.ingress, current.ingress, tables.ingress)
     tasks = tuple(
         task
-        for id, task in now.tasks.items()
+        for id, task in current.tasks.items()
         if (old := before.tasks.get(id)) is None or not same_for_agent(old, task)
     )
     delta = Assignments(
         complete=False,
         tasks=tasks,
-        successors=tuple(now.successors[t.preflight_for] for t in tasks if t.preflight_for in now.successors),
-        secrets=_newer(before.needs.secrets, now.needs.secrets),
-        configs=_newer(before.needs.configs, now.needs.configs),
-        volumes=_newer(before.needs.volumes, now.needs.volumes),
-        networks=whole,
+        successors=tuple(
+            current.successors[t.preflight_for] for t in tasks if t.preflight_for in current.successors
+        ),
+        secrets=_newer(before.needs.secrets, current.needs.secrets),
+        configs=_newer(before.needs.configs, current.needs.configs),
+        volumes=_newer(before.needs.volumes, current.needs.volumes),
+        networks=full_tables,
         network_changes=changes,
         ingress=ingress,
         ingress_changes=ingress_changes,
-        removed_tasks=_gone(before.tasks, now.tasks),
-        removed_secrets=_gone(before.needs.secrets, now.needs.secrets),
-        removed_configs=_gone(before.needs.configs, now.needs.configs),
-        removed_volumes=_gone(before.needs.volumes, now.needs.volumes),
-        removed_networks=_gone(before.networks, now.networks),
-        proxy=None if before.proxy == now.proxy else _whole_proxy_table(now, tables),
+        removed_tasks=_removed_ids(before.tasks, current.tasks),
+        removed_secrets=_removed_ids(before.needs.secrets, current.needs.secrets),
+        removed_configs=_removed_ids(before.needs.configs, current.needs.configs),
+        removed_volumes=_removed_ids(before.needs.volumes, current.needs.volumes),
+        removed_networks=_removed_ids(before.networks, current.networks),
+        proxy=None if before.proxy == current.proxy else _whole_proxy_table(current, tables),
     )
-    return None if delta == _NOTHING else delta
+    return None if delta == _NO_CHANGES else delta
 
 
-def _whole_proxy_table(now: _NodeState, tables: Tables) -> ProxyTable:
-    return tables.proxy.value if now.proxy else ProxyTable(complete=True)
+def _whole_proxy_table(current: _NodeState, tables: Tables) -> ProxyTable:
+    return tables.proxy.value if current.proxy else ProxyTable(complete=True)
 
 
 def _table_changes(
-    before: Mapping[str, int], now: Iterable[str], tables: Tables
+    before: Mapping[str, int], current: Iterable[str], tables: Tables
 ) -> tuple[tuple[NetworkTable, ...], tuple[NetworkChange, ...]]:
     """Compare a node's network tables with the current ones. Returns the tables to send in full, and the incremental
     changes for tables whose previous version the node has."""
-    whole: list[NetworkTable] = []
+    full_tables: list[NetworkTable] = []
     changes: list[NetworkChange] = []
-    for id in now:
+    for id in current:
         table, known = tables.networks[id], before.get(id)
         if known == table.number:
             continue
         if known == table.number - 1 and table.change is not None:
             changes.append(table.change)
         else:
-            whole.append(table.value)
-    return tuple(whole), tuple(changes)
+            full_tables.append(table.value)
+    return tuple(full_tables), tuple(changes)
 
 
 def _ingress_changes(
-    before: int | None, now: int | None, table: IngressTable
+    before: int | None, current: int | None, table: IngressTable
 ) -> tuple[tuple[IngressPort, ...] | None, tuple[IngressChange, ...]]:
     """Return the update of the ingress table for a node: the whole table, or only its changes if the node has the
     previous version."""
-    if before == now:
+    if before == current:
         return None, ()
-    if now is None:
+    if current is None:
         return (), ()
-    if before == now - 1:
+    if before == current - 1:
         return None, table.change
     return (table.value, ()) if table or before is not None else (None, ())
 
 
-_NOTHING = Assignments(complete=False)
+_NO_CHANGES = Assignments(complete=False)
 
 
-def _newer(before: Mapping[str, _Stored], now: Mapping[str, _Stored]) -> tuple[_Stored, ...]:
-    return tuple(obj for id, obj in sorted(now.items()) if id not in before or before[id].spec != obj.spec)
+def _newer(before: Mapping[str, _Stored], current: Mapping[str, _Stored]) -> tuple[_Stored, ...]:
+    return tuple(
+        obj for id, obj in sorted(current.items()) if id not in before or before[id].spec != obj.spec
+    )
 
 
-def _gone(before: Mapping[str, object], now: Mapping[str, object]) -> tuple[str, ...]:
-    return tuple(sorted(id for id in before if id not in now))
+def _removed_ids(before: Mapping[str, object], current: Mapping[str, object]) -> tuple[str, ...]:
+    return tuple(sorted(id for id in before if id not in current))
 
 
 def same_for_agent(one: Task, other: Task) -> bool:
@@ -231,9 +240,9 @@ class Tracker:
         self.close(node_id)
         # The tables may already include changes that were not collected yet. The node gets them again, which is
         # harmless.
-        now = self._sent[node_id] = _node_state(view, node_id, tables)
-        self._follow(node_id, (), now.networks)
-        return _complete(now, tables)
+        current = self._sent[node_id] = _node_state(view, node_id, tables)
+        self._follow(node_id, (), current.networks)
+        return _complete(current, tables)
 
     def _tables_of(self, view: View) -> Tables:
         """Return the network and ingress tables. A new `view` object means that the state was reloaded from the store,
@@ -250,7 +259,7 @@ class Tracker:
                 if network is None:
                     del self._tables.networks[network_id]
                 else:
-                    table.renew(view, network, table.tasks(view), stale=True)
+                    table.refresh(view, network, table.tasks(view), stale=True)
         self._view = view
         return self._tables
 
@@ -260,10 +269,10 @@ class Tracker:
         if known is not None:
             self._follow(node_id, known.networks, ())
 
-    def _follow(self, node_id: str, before: Iterable[str], now: Iterable[str]) -> None:
+    def _follow(self, node_id: str, before: Iterable[str], current: Iterable[str]) -> None:
         for network_id in before:
             self._followers[network_id].pop(node_id, None)
-        for network_id in now:
+        for network_id in current:
             self._followers.setdefault(network_id, {})[node_id] = None
 
     # ------------------------------------------------------------------------------------------------- changes
@@ -309,7 +318,7 @@ class Tracker:
                 return
         for service in (before, after):
             if service is not None:
-                self._networks.update((wish.target, None) for wish in service.spec.task.networks)
+                self._networks.update((attachment.target, None) for attachment in service.spec.task.networks)
                 vips = service.endpoint.virtual_ips if service.endpoint is not None else ()
                 self._networks.update((vip.network_id, None) for vip in vips)
 
@@ -335,14 +344,14 @@ class Tracker:
         renewed = self._update_tables(view, tables)
         had_ports, previous = bool(tables.ingress), tables.ingress.number
         self._update_ingress(view, tables)
-        had_domains, proxy = bool(tables.proxy), tables.proxy.renew(view)
+        had_domains, proxy = bool(tables.proxy), tables.proxy.refresh(view)
         self._all_nodes = self._all_nodes or had_domains != bool(tables.proxy)
         nodes = dict(self._nodes)
         if self._needed:
             nodes.update((id, None) for id, known in self._sent.items() if self._uses_changed(known))
         if self._all_nodes or had_ports != bool(tables.ingress):
             nodes.update(dict.fromkeys(self._sent))
-        deltas = self._whole(view, nodes)
+        deltas = self._recompute(view, nodes)
         others = dict.fromkeys(id for network in renewed for id in self._followers.get(network, ()))
         if tables.ingress.number != previous:
             others.update((id, None) for id, known in self._sent.items() if known.ingress is not None)
@@ -357,7 +366,7 @@ class Tracker:
         """Add a change of the reverse proxy's routing table to the delta of every node that runs a proxy, unless that
         node is getting the whole table."""
         for node_id, known in self._sent.items():
-            delta = deltas.get(node_id, _NOTHING)
+            delta = deltas.get(node_id, _NO_CHANGES)
             if known.proxy and delta.proxy is None:
                 deltas[node_id] = replace(delta, proxy=change)
 
@@ -387,7 +396,7 @@ class Tracker:
                 renewed.append(network_id)
                 continue
             task_ids = self._members.get(network_id, ())
-            if table.renew(view, network, task_ids, stale=network_id in self._networks):
+            if table.refresh(view, network, task_ids, stale=network_id in self._networks):
                 renewed.append(network_id)
         return renewed
 
@@ -398,9 +407,9 @@ class Tracker:
             tables.ingress.replace(IngressTable(view))
             tables.proxy.note_all(view)
         else:
-            tables.ingress.renew(view, self._services)
+            tables.ingress.refresh(view, self._services)
 
-    def _whole(self, view: View, nodes: Iterable[str]) -> dict[str, Assignments]:
+    def _recompute(self, view: View, nodes: Iterable[str]) -> dict[str, Assignments]:
         """Recompute the complete assignments of these nodes, instead of updating them incrementally."""
         assert self._tables is not None
         deltas: dict[str, Assignments] = {}
@@ -408,9 +417,9 @@ class Tracker:
             before = self._sent.get(node_id)
             if before is None:
                 continue
-            now = self._sent[node_id] = _node_state(view, node_id, self._tables)
-            self._follow(node_id, before.networks, now.networks)
-            delta = _delta(before, now, self._tables)
+            current = self._sent[node_id] = _node_state(view, node_id, self._tables)
+            self._follow(node_id, before.networks, current.networks)
+            delta = _delta(before, current, self._tables)
             if delta is not None:
                 deltas[node_id] = delta
         return deltas
@@ -418,21 +427,21 @@ class Tracker:
     def _tables_only(self, node_id: str, renewed: Iterable[str], tables: Tables) -> Assignments:
         """Return a delta with only the changed tables, for a node whose tasks and their dependencies are unchanged."""
         known = self._sent[node_id]
-        mine = [id for id in renewed if id in known.networks]
-        gone = tuple(id for id in mine if id not in tables.networks)
-        stay = [id for id in mine if id in tables.networks]
-        whole, changes = _table_changes(known.networks, stay, tables)
+        affected = [id for id in renewed if id in known.networks]
+        gone = tuple(id for id in affected if id not in tables.networks)
+        remaining = [id for id in affected if id in tables.networks]
+        full_tables, changes = _table_changes(known.networks, remaining, tables)
         for id in gone:
             del known.networks[id]
         self._follow(node_id, gone, ())
-        known.networks.update((id, tables.networks[id].number) for id in stay)
+        known.networks.update((id, tables.networks[id].number) for id in remaining)
         ingress, ingress_changes = None, ()
         if known.ingress is not None:
             ingress, ingress_changes = _ingress_changes(known.ingress, tables.ingress.number, tables.ingress)
             known.ingress = tables.ingress.number
         return Assignments(
             complete=False,
-            networks=whole,
+            networks=full_tables,
             network_changes=changes,
             removed_networks=gone,
             ingress=ingress,

@@ -19,7 +19,7 @@ from pyswarm.errors import NotFound, Unavailable
 
 log = logging.getLogger(__name__)
 
-QUEUE = 256
+QUEUE_SIZE = 256
 """The number of messages buffered per direction before the faster end waits."""
 LISTEN_TIMEOUT = 5.0
 """Seconds within which a newly registered agent must start listening."""
@@ -34,7 +34,7 @@ class Conversation:
     """One request from a manager to an agent (logs, exec or a node command), with the message streams in both
     directions. Closing it ends the streams at both ends."""
 
-    def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE) -> None:
+    def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE_SIZE) -> None:
         """`node_name` is used in errors. `depth` messages are buffered per direction."""
         self.demand = demand
         self.node_id = node_id
@@ -44,7 +44,7 @@ class Conversation:
         self._inputs: asyncio.Queue[AnswerInput | None] = asyncio.Queue(depth)
         self._closed = asyncio.Event()
         self.lost = False
-        """Whether the agent's stream broke off instead of ending."""
+        """Whether the agent's stream was interrupted before its end."""
 
     @property
     def closed(self) -> bool:
@@ -62,7 +62,7 @@ class Conversation:
         """Yield the agent's messages until it ends its stream. Raises Unavailable if it never opens the stream."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(ANSWER_TIMEOUT):
-                await self._first(self.answered.wait())
+                await self._unless_closed(self.answered.wait())
         if self.lost and not self.answered.is_set():
             raise Unavailable(f"the connection to node {self.node_name} was lost")
         if not self.answered.is_set():
@@ -82,9 +82,9 @@ class Conversation:
         while (message := await self._get(self._inputs)) is not None:
             yield message
 
-    async def over(self, pump: asyncio.Future[None]) -> None:
+    async def wait_done(self, pump: asyncio.Future[None]) -> None:
         """Wait until the task `pump` has queued all of the agent's messages, or the requester has disconnected."""
-        await self._first(asyncio.wait({pump}))
+        await self._unless_closed(asyncio.wait({pump}))
 
     def close(self) -> None:
         self._closed.set()
@@ -92,7 +92,7 @@ class Conversation:
     async def _put(self, queue: asyncio.Queue[T | None], item: T | None) -> None:
         if not self.closed:
             if queue.full():
-                await self._first(queue.put(item))
+                await self._unless_closed(queue.put(item))
             else:
                 queue.put_nowait(item)
 
@@ -101,9 +101,9 @@ class Conversation:
             return queue.get_nowait()
         if self.closed:
             return None
-        return await self._first(queue.get())
+        return await self._unless_closed(queue.get())
 
-    async def _first(self, work: Coroutine[Any, Any, R]) -> R | None:
+    async def _unless_closed(self, work: Coroutine[Any, Any, R]) -> R | None:
         """Wait for `work` and return its result, or return None as soon as this request is closed."""
         return await first_result(work, self._closed.wait())
 
@@ -152,7 +152,9 @@ class LogBroker:
                 conversation.close()
 
     @contextlib.asynccontextmanager
-    async def ask(self, node_id: str, demand: Demand, depth: int = QUEUE) -> AsyncGenerator[Conversation]:
+    async def ask(
+        self, node_id: str, demand: Demand, depth: int = QUEUE_SIZE
+    ) -> AsyncGenerator[Conversation]:
         """Send a request to a node's agent, and return the two-way stream for it. Raises Unavailable if the agent is
         not connected. `depth` messages are buffered per direction."""
         listener = await self._listener(node_id)
@@ -190,7 +192,7 @@ class LogBroker:
         async with run_concurrently(self._pump(conversation, messages)) as (pump,):
             async for message in conversation.inputs():
                 yield message
-            await conversation.over(pump)
+            await conversation.wait_done(pump)
 
     async def _pump(self, conversation: Conversation, messages: AsyncIterator[AnswerMessage]) -> None:
         conversation.lost = True

@@ -23,8 +23,8 @@ from pyswarm.transport.calling_task import socket_for
 
 log = logging.getLogger(__name__)
 
-PIECE = 64 * 1024
-MOST = 100
+CHUNK_SIZE = 64 * 1024
+MAX_CONNECTIONS = 100
 """The most concurrent connections per node."""
 
 
@@ -35,57 +35,57 @@ class DockerSocket:
         """`path` is this manager's Engine API socket, to which the connections are relayed."""
         self._controller = controller
         self._path = path
-        self._talks: dict[str, set[asyncio.StreamWriter]] = {}
+        self._connections: dict[str, set[asyncio.StreamWriter]] = {}
         """The open connections by node id."""
         controller.observe(self._observe)
 
-    async def serve(self, node_id: str, pieces: AsyncIterator[SocketPiece]) -> AsyncGenerator[SocketPiece]:
+    async def serve(self, node_id: str, chunks: AsyncIterator[SocketPiece]) -> AsyncGenerator[SocketPiece]:
         """Relay one connection until both ends have closed it. Raises PermissionDenied or Unavailable."""
         await self._controller.read(lambda view: check(view, node_id))
-        first = await anext(pieces, SocketPiece())
+        first = await anext(chunks, SocketPiece())
         await self._controller.read(
             lambda view: check(view, node_id)
         )  # the first message can arrive long after the connection opened
-        talks = self._talks.setdefault(node_id, set())
-        if len(talks) >= MOST:
+        writers = self._connections.setdefault(node_id, set())
+        if len(writers) >= MAX_CONNECTIONS:
             raise Unavailable(
-                f"node {node_id} has reached its limit of {MOST} connections to the Docker socket"
+                f"node {node_id} has reached its limit of {MAX_CONNECTIONS} connections to the Docker socket"
             )
         if self._path is None:
             raise Unavailable("this manager does not serve the Docker socket")
         connection = socket_for(first.task_id)
         try:
-            connection.connect(str(self._path))  # a Unix socket connects at once, or not at all
+            connection.connect(str(self._path))  # connecting to a Unix socket never blocks
             reader, writer = await asyncio.open_unix_connection(sock=connection)
         except OSError as error:
             connection.close()
             raise Unavailable(f"cannot connect to the manager's Docker socket: {error.strerror}") from error
-        talks.add(writer)
+        writers.add(writer)
         writer.write(first.data)
         try:
-            async with run_concurrently(_hand_on(pieces, writer)):
+            async with run_concurrently(_forward(chunks, writer)):
                 with contextlib.suppress(ConnectionError):
-                    while data := await reader.read(PIECE):
+                    while data := await reader.read(CHUNK_SIZE):
                         yield SocketPiece(data=data)
         finally:
-            talks.discard(writer)
+            writers.discard(writer)
             writer.close()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         """Close a node's connections to the Docker socket as soon as the node loses permission to use it."""
         del revision
         for changed in changes:
-            if not isinstance(changed.obj, Node) or changed.obj.id not in self._talks:
+            if not isinstance(changed.obj, Node) or changed.obj.id not in self._connections:
                 continue
             if not isinstance(changed.after, Node) or not docker_socket.shared_with(changed.after):
-                for talk in self._talks.pop(changed.obj.id):
-                    talk.transport.abort()
+                for writer in self._connections.pop(changed.obj.id):
+                    writer.transport.abort()
 
 
-async def _hand_on(pieces: AsyncIterator[SocketPiece], writer: asyncio.StreamWriter) -> None:
+async def _forward(chunks: AsyncIterator[SocketPiece], writer: asyncio.StreamWriter) -> None:
     with contextlib.suppress(OSError):
-        async for piece in pieces:
-            writer.write(piece.data)
+        async for chunk in chunks:
+            writer.write(chunk.data)
             await writer.drain()
         writer.write_eof()
 

@@ -33,29 +33,29 @@ class ConnectionDraining:
         self._number = 0
 
     def begin(
-        self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], deaf: Iterable[str]
+        self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], disconnected: Iterable[str]
     ) -> Mapping[str, Assignments]:
         """Return the assignment changes to send for a commit, with a request to acknowledge them wherever the commit
-        stops a task. `deaf` are disconnected nodes that may still route to the task; when they will apply the change is
-        unknown."""
+        stops a task. `disconnected` are disconnected nodes that may still route to the task; when they will apply the
+        change is unknown."""
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)
-            if before is not None and after is not None and _leaves(before, after):
+            if before is not None and after is not None and _stops_serving(before, after):
                 leaving.append(after)
             elif before is not None and (after is None or after.status.state > TaskState.RUNNING):
                 self._draining.pop(before.id, None)
         if not leaving:
             return deltas
         self._number += 1
-        absent = set(deaf)
+        absent = set(disconnected)
         tables = {node_id: _tables(delta) for node_id, delta in deltas.items()}
         for task in leaving:
             senders = {node_id for node_id, changed in tables.items() if _concerns(changed, task)} | absent
             self._draining[task.id] = _Drain(task.node_id, self._number, senders - {task.node_id})
-        asked = {node_id for task in leaving for node_id in self._draining[task.id].waiting}
+        must_acknowledge = {node_id for task in leaving for node_id in self._draining[task.id].waiting}
         notices = {
-            node_id: replace(delta, acknowledge=self._number) if node_id in asked else delta
+            node_id: replace(delta, acknowledge=self._number) if node_id in must_acknowledge else delta
             for node_id, delta in deltas.items()
         }
         for node_id, released in self._released().items():
@@ -79,7 +79,7 @@ class ConnectionDraining:
         return released
 
 
-def _leaves(before: Task, after: Task) -> bool:
+def _stops_serving(before: Task, after: Task) -> bool:
     """Return whether this change stops a task that was receiving traffic."""
     return (
         healthy(before)

@@ -19,7 +19,7 @@ from pyswarm.objects import Service, TaskState
 
 log = logging.getLogger(__name__)
 
-AT_ONCE = 64
+MAX_CONCURRENT = 64
 """The maximum number of nodes that prefetch an image at the same time."""
 
 
@@ -29,19 +29,19 @@ class ImagePrefetch:
         self._broker = broker
         self._waiting: dict[tuple[str, str], None] = {}
         """The queue of pending prefetches, as (service id, node id)."""
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     async def run(self) -> None:
         """Send the queued prefetch requests to the nodes, for as long as this manager is the leader."""
         self._controller.observe(self._observe)
-        turns = asyncio.Semaphore(AT_ONCE)
+        semaphore = asyncio.Semaphore(MAX_CONCURRENT)
         async with asyncio.TaskGroup() as group:
-            while await self._news.wait():
-                self._news.clear()
+            while await self._wakeup.wait():
+                self._wakeup.clear()
                 while self._waiting:
-                    await turns.acquire()
+                    await semaphore.acquire()
                     del self._waiting[pair := next(iter(self._waiting))]
-                    group.create_task(self._fetch(*pair)).add_done_callback(lambda _: turns.release())
+                    group.create_task(self._fetch(*pair)).add_done_callback(lambda _: semaphore.release())
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
@@ -49,25 +49,25 @@ class ImagePrefetch:
             for node_id in nodes_to_prefetch(self._controller.state.view, changed):
                 if self._broker.connected(node_id):
                     self._waiting[changed.obj.id, node_id] = None
-                    self._news.set()
+                    self._wakeup.set()
 
     async def _fetch(self, service_id: str, node_id: str) -> None:
         service = self._controller.state.view.get(Service, service_id)
         if service is None or not _can_prefetch(service):
             return
         task = service.spec.task
-        asked = EnsureImage(
+        request = EnsureImage(
             reference=task.container.image, policy=task.container.pull_policy, auth=task.registry_auth
         )
         try:
             async with self._broker.ask(
-                node_id, Demand(id="", command=asked.command(node_id))
+                node_id, Demand(id="", command=request.command(node_id))
             ) as conversation:
                 async for answer in conversation.answers():
                     if answer.reply is not None and answer.reply.kind in ("result", "error"):
                         return
         except PyswarmError as error:
-            log.debug("node %s could not prefetch the image %s: %s", node_id, asked.reference, error)
+            log.debug("node %s could not prefetch the image %s: %s", node_id, request.reference, error)
 
 
 def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:

@@ -17,27 +17,27 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
-from manager.volumes.copy import data_path_of, is_current
+from manager.volumes.copy import data_path_of, supports_blocks
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage, SendImage
 from pyswarm.concurrency import within
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
 
-RELAYS = 32
+MAX_TRANSFERS = 32
 """The most concurrent transfers that this manager arranges. Further transfers wait."""
-PER_SOURCE = 2
+MAX_PER_SOURCE = 2
 """The most concurrent transfers of one image from one node."""
 BUSY_SOURCE_WAIT = 60.0
 """Seconds to wait for any transfer of an image to finish. After that, a source node is used even though it is busy."""
-DEPTH = 4
+BUFFERED_CHUNKS = 4
 """The number of 256 KiB pieces buffered per transfer."""
-MOST_ASKED = 10
+MAX_CANDIDATES = 10
 """The maximum number of nodes that are asked for an image, in addition to those that have just received it."""
 
 
 @dataclass(slots=True)
-class _Spread:
+class _Distribution:
     """Tracks the node-to-node transfers of one image, for as long as any node is fetching it."""
 
     fetching: Counter[str] = field(default_factory=Counter[str])
@@ -46,12 +46,12 @@ class _Spread:
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     """Set, and replaced, whenever a transfer ends."""
 
-    async def source(self, likely: Sequence[str], tried: Sequence[str]) -> str:
+    async def source(self, candidates: Sequence[str], tried: Sequence[str]) -> str:
         """Wait for a source node that may have the image and has a free transfer slot. Returns "" if all candidates
         have been tried."""
         while True:
-            nodes = [id for id in (*likely, *self.received) if id not in tried and not self.fetching[id]]
-            free = [id for id in nodes if self.sending[id] < PER_SOURCE]
+            nodes = [id for id in (*candidates, *self.received) if id not in tried and not self.fetching[id]]
+            free = [id for id in nodes if self.sending[id] < MAX_PER_SOURCE]
             if free or not nodes or not await within(BUSY_SOURCE_WAIT, self.ended.wait()):
                 return next(iter(free or nodes), "")
 
@@ -62,8 +62,8 @@ class ImageRelay:
     def __init__(self, controller: Controller, broker: LogBroker) -> None:
         self._controller = controller
         self._broker = broker
-        self._turns = asyncio.Semaphore(RELAYS)
-        self._spreads: dict[tuple[str, str], _Spread] = {}
+        self._semaphore = asyncio.Semaphore(MAX_TRANSFERS)
+        self._distributions: dict[tuple[str, str], _Distribution] = {}
         """The transfers in progress, by image reference and architecture."""
 
     async def copy(
@@ -73,48 +73,54 @@ class ImageRelay:
         if the source node sends the image directly, which `token` authorizes. Raises PermissionDenied if no task on the
         node needs the image, NotFound if none of the likely nodes provides it, and Unavailable if the transfer
         breaks."""
-        likely = await self._controller.read(lambda view: holders(view, reference, node_id))
+        candidates = await self._controller.read(lambda view: holders(view, reference, node_id))
         view = self._controller.state.view
         key = reference, _architecture(view, node_id)
-        spread, tried, began = self._spreads.setdefault(key, _Spread()), list[str](), False
-        spread.received = [id for id in spread.received if id != node_id]
-        spread.fetching[node_id] += 1
+        distribution, tried, started = (
+            self._distributions.setdefault(key, _Distribution()),
+            list[str](),
+            False,
+        )
+        distribution.received = [id for id in distribution.received if id != node_id]
+        distribution.fetching[node_id] += 1
         try:
-            while source := await spread.source(likely, tried):
+            while source := await distribution.source(candidates, tried):
                 tried.append(source)
                 request: CopyImage | SendImage = CopyImage(reference=reference, have=have)
-                if is_current(view, source):
-                    at, arriving = data_path_of(view, node_id), source in spread.received
+                if supports_blocks(view, source):
+                    address, arriving = data_path_of(view, node_id), source in distribution.received
                     request = SendImage(
-                        reference=reference, have=have, to=node_id, at=at, token=token, arriving=arriving
+                        reference=reference, have=have, to=node_id, at=address, token=token, arriving=arriving
                     )
-                spread.sending[source] += 1
+                distribution.sending[source] += 1
                 try:
-                    async with contextlib.aclosing(self._from(source, request)) as pieces:
-                        async for piece in pieces:
-                            began = True
-                            if piece is not None:
-                                yield piece
-                    spread.received.append(node_id)
+                    async with contextlib.aclosing(self._fetch_from(source, request)) as chunks:
+                        async for chunk in chunks:
+                            started = True
+                            if chunk is not None:
+                                yield chunk
+                    distribution.received.append(node_id)
                     return
                 except PyswarmError as error:
-                    if began:
+                    if started:
                         raise Unavailable(str(error)) from error
                 finally:
-                    spread.sending[source] -= 1
-                    spread.ended.set()
-                    spread.ended = asyncio.Event()
+                    distribution.sending[source] -= 1
+                    distribution.ended.set()
+                    distribution.ended = asyncio.Event()
         finally:
-            spread.fetching[node_id] -= 1
-            if not spread.fetching.total():
-                del self._spreads[key]
+            distribution.fetching[node_id] -= 1
+            if not distribution.fetching.total():
+                del self._distributions[key]
         raise NotFound(f"no other node has the image {reference}: build it again, or push it to a registry")
 
-    async def _from(self, source: str, request: CopyImage | SendImage) -> AsyncGenerator[ImagePiece | None]:
+    async def _fetch_from(
+        self, source: str, request: CopyImage | SendImage
+    ) -> AsyncGenerator[ImagePiece | None]:
         """Request an image from the `source` node and yield its chunks. Yields None when the source starts sending
         directly to the target node instead."""
         demand = Demand(id="", command=request.command(source, eof=False))
-        async with self._turns, self._broker.ask(source, demand, DEPTH) as conversation:
+        async with self._semaphore, self._broker.ask(source, demand, BUFFERED_CHUNKS) as conversation:
             async for answer in conversation.answers():
                 reply = answer.reply
                 if reply is None:
@@ -134,7 +140,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     """Return the nodes that may have an image, likeliest first: the leader, where images are built; nodes that run it
     for the same services; nodes that ran it before; and the other managers, which may have been leaders. Pure."""
     own = view.tasks_of_node(node_id)
-    tasks = [*own, *preflight_successors(view, own), *_coming(view, node_id)]
+    tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
     needing = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
     if not needing:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
@@ -158,11 +164,11 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
         *sorted(ran_before),
         *(node.id for node in managers[1:]),
     ]
-    able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
+    ready = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
     # A multi-platform digest names a different image on each architecture, so prefer nodes of the same architecture.
     # The others are still asked, because they may have cross-built the image.
-    able.sort(key=lambda id: _architecture(view, id) != _architecture(view, node_id))
-    return able[:MOST_ASKED]
+    ready.sort(key=lambda id: _architecture(view, id) != _architecture(view, node_id))
+    return ready[:MAX_CANDIDATES]
 
 
 def _next_image(view: View, task: Task) -> str:
@@ -176,7 +182,7 @@ def _architecture(view: View, node_id: str) -> str:
     return node.description.platform.architecture if node is not None else ""
 
 
-def _coming(view: View, node_id: str) -> list[Task]:
+def _incoming_tasks(view: View, node_id: str) -> list[Task]:
     """Return the tasks whose replacements will run on this node, because their volumes are moving to it."""
     moving = [v for v in view.volumes() if v.move is not None and v.move.to == node_id]
     return [task for volume in moving for task in users(view, volume.spec.name, volume.node_id)]

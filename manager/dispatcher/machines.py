@@ -18,28 +18,28 @@ from pyswarm.objects import Node, NodeState
 
 PERIOD = 2.0
 """Seconds between probes."""
-SILENCES = 2
+MAX_MISSED_PROBES = 2
 """The number of consecutive unanswered probes after which a machine counts as lost."""
-Answering = Callable[[Collection[str]], Awaitable[Collection[str]]]
+Probe = Callable[[Collection[str]], Awaitable[Collection[str]]]
 """Takes IP addresses, and returns those whose machines answer."""
 
 
 class MachineProber:
     """Probes the machines of nodes that are marked down, until the machines stop responding too."""
 
-    def __init__(self, controller: Controller, answering: Answering) -> None:
+    def __init__(self, controller: Controller, probe_hosts: Probe) -> None:
         self._controller = controller
-        self._answering = answering
-        self._silences: dict[str, int] = {}
+        self._probe_hosts = probe_hosts
+        self._missed_probes: dict[str, int] = {}
         """The number of consecutive unanswered probes, by node id."""
-        self._some = asyncio.Event()
+        self._has_targets = asyncio.Event()
 
     async def run(self) -> None:
         """Probe machines until cancelled, which happens when this manager loses leadership."""
         self._controller.observe(self._observe)
         self._follow(await self._controller.read(lambda view: list(view.nodes())))
         while True:
-            await self._some.wait()
+            await self._has_targets.wait()
             await self._probe()
             await asyncio.sleep(PERIOD)
 
@@ -50,25 +50,27 @@ class MachineProber:
     def _follow(self, nodes: Sequence[Node]) -> None:
         for node in nodes:
             if _watched(node):
-                self._silences.setdefault(node.id, 0)
-        if self._silences:
-            self._some.set()
+                self._missed_probes.setdefault(node.id, 0)
+        if self._missed_probes:
+            self._has_targets.set()
 
     async def _probe(self) -> None:
         addresses = await self._controller.read(self._addresses)
-        there = await self._answering({address for address in addresses.values() if address})
+        responding = await self._probe_hosts({address for address in addresses.values() if address})
         for id, address in addresses.items():
-            self._silences[id] = 0 if address in there else self._silences[id] + 1
-            if self._silences[id] >= SILENCES:
+            self._missed_probes[id] = 0 if address in responding else self._missed_probes[id] + 1
+            if self._missed_probes[id] >= MAX_MISSED_PROBES:
                 with suppress(Conflict, Unavailable):  # the next probe retries
-                    await self._controller.submit(lambda tx, id=id: _gone(tx, id))
+                    await self._controller.submit(lambda tx, id=id: _mark_lost(tx, id))
 
     def _addresses(self, view: View) -> dict[str, str]:
         """Return the addresses of the machines to probe by node id, and stop tracking all other nodes."""
-        nodes = [node for id in self._silences if (node := view.get(Node, id)) is not None and _watched(node)]
-        self._silences = {node.id: self._silences[node.id] for node in nodes}
+        nodes = [
+            node for id in self._missed_probes if (node := view.get(Node, id)) is not None and _watched(node)
+        ]
+        self._missed_probes = {node.id: self._missed_probes[node.id] for node in nodes}
         if not nodes:
-            self._some.clear()
+            self._has_targets.clear()
         return {node.id: node.status.addr for node in nodes}
 
 
@@ -76,7 +78,7 @@ def _watched(node: Node) -> bool:
     return node.status.state == NodeState.DOWN and node.status.answers
 
 
-def _gone(tx: Transaction, id: str) -> None:
+def _mark_lost(tx: Transaction, id: str) -> None:
     node = tx.view.get(Node, id)
     if node is not None and _watched(node):
         tx.put(replace(node, status=replace(node.status, answers=False)))

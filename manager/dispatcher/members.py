@@ -41,15 +41,15 @@ def healthy(task: Task) -> bool:
     )
 
 
-def _bare(cidr: str) -> str:
+def _without_prefix(cidr: str) -> str:
     return cidr.partition("/")[0]
 
 
 def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
     """Return the first address (IPv4 if there is one) and an additional IPv6 address. Missing addresses are ""."""
-    found = sorted(map(_bare, cidrs), key=lambda address: ":" in address)
-    six = next((address for address in found[1:] if ":" in address), "")
-    return (found[0], six if ":" not in found[0] else "") if found else ("", "")
+    found = sorted(map(_without_prefix, cidrs), key=lambda address: ":" in address)
+    ipv6 = next((address for address in found[1:] if ":" in address), "")
+    return (found[0], ipv6 if ":" not in found[0] else "") if found else ("", "")
 
 
 def member_of(view: View, task: Task, network_id: str) -> Member | None:
@@ -94,8 +94,8 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
     if not task.service_id:
         names.update(dict.fromkeys(attachment.aliases))
         return tuple(names)
-    of_service = {task.service_name, *attachment.aliases}
-    return tuple(name for name in names if name not in of_service)
+    service_names = {task.service_name, *attachment.aliases}
+    return tuple(name for name in names if name not in service_names)
 
 
 def _hostname(task: Task, node: Node) -> str:
@@ -132,9 +132,9 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
     if mode == "vip" and not vip:
         return None
     names: dict[str, None] = {} if network.spec.ingress else {service.spec.name: None}
-    for wish in service.spec.task.networks:
-        if wish.target == network.id:
-            names.update(dict.fromkeys(wish.aliases))
+    for attachment in service.spec.task.networks:
+        if attachment.target == network.id:
+            names.update(dict.fromkeys(attachment.aliases))
     return ServiceEntry(
         service_id=service.id,
         name=service.spec.name,

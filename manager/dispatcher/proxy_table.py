@@ -56,15 +56,17 @@ def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> t
     count = sum(target.task_id in new for target in targets)
     if not 0 < count < len(targets):
         return tuple(targets)
-    of_new, of_old = canary.weights(settings.weight, count, len(targets) - count)
-    return tuple(replace(target, weight=of_new if target.task_id in new else of_old) for target in targets)
+    new_weight, old_weight = canary.weights(settings.weight, count, len(targets) - count)
+    return tuple(
+        replace(target, weight=new_weight if target.task_id in new else old_weight) for target in targets
+    )
 
 
 class _Ports(NamedTuple):
     """The container ports that one version of a service names; 0 where it names none."""
 
     published: int
-    of_routes: tuple[int, ...]
+    route_ports: tuple[int, ...]
 
 
 def _published_port(spec: ServiceSpec) -> int:
@@ -88,24 +90,24 @@ def _target(service: Service, task: Task, address: str, previous: _Ports | None)
     if previous is not None and not up_to_date(service, task):
         ports = previous
     default = ports.published or next(iter(task.status.image_ports), HTTP_PORT)
-    return ProxyTarget(task_id=task.id, address=address, port=default, route_ports=ports.of_routes)
+    return ProxyTarget(task_id=task.id, address=address, port=default, route_ports=ports.route_ports)
 
 
 def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
     """Return the table with its private keys and passwords decrypted."""
 
-    def opened(secret: Secret) -> Secret:
+    def decrypted(secret: Secret) -> Secret:
         return replace(secret, spec=replace(secret.spec, data=unseal(secret.spec.data)))
 
     return replace(
         table,
-        services=tuple(replace(each, secrets=tuple(map(opened, each.secrets))) for each in table.services),
+        services=tuple(replace(each, secrets=tuple(map(decrypted, each.secrets))) for each in table.services),
         certificates=tuple(replace(each, key=unseal(each.key)) for each in table.certificates),
     )
 
 
 class ProxyTracker:
-    """The table that all proxies get. Call `note` with each committed change, then `renew`."""
+    """The table that all proxies get. Call `note` with each committed change, then `refresh`."""
 
     def __init__(self, view: View) -> None:
         self._services: dict[str, ProxyService] = {}
@@ -115,7 +117,7 @@ class ProxyTracker:
         """The ids of the services to read again."""
         self._stale_tls = False
         self.note_all(view)
-        self.renew(view)
+        self.refresh(view)
 
     def __bool__(self) -> bool:
         """Return whether any service has a domain."""
@@ -137,12 +139,12 @@ class ProxyTracker:
         self._stale.update(self._services, (service.id for service in view.services_with_domains()))
         self._stale_tls = True
 
-    def renew(self, view: View) -> ProxyTable | None:
+    def refresh(self, view: View) -> ProxyTable | None:
         """Read what has changed from the view. Returns the difference, or None if there is none."""
         services, removed_services = _update(self._services, self._read_services(view), self._stale)
         change = ProxyTable(services=services, removed_services=removed_services)
         if self._stale_tls:
-            change = self._renew_tls(view, change)
+            change = self._refresh_tls(view, change)
         self._stale, self._stale_tls = set(), False
         return None if change == _NO_CHANGE else change
 
@@ -154,7 +156,7 @@ class ProxyTracker:
             if (service := view.get(Service, id)) and service.spec.domains and not service.pending_delete
         }
 
-    def _renew_tls(self, view: View, change: ProxyTable) -> ProxyTable:
+    def _refresh_tls(self, view: View, change: ProxyTable) -> ProxyTable:
         certificates = {each.id: each for each in proxy_certificates(view)}
         challenges = {each.token: each for each in proxy_challenges(view)}
         new_certificates, old_certificates = _update(self._certificates, certificates, self._certificates)

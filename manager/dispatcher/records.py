@@ -47,7 +47,7 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
     return changed
 
 
-def redescribe(tx: Transaction, description: NodeDescription, peer: Peer) -> None:
+def update_description(tx: Transaction, description: NodeDescription, peer: Peer) -> None:
     """Store the description that a registered node has sent, and leave its status as it is."""
     node = tx.view.get(Node, peer.node_id)
     if node is not None and node.description != description:
@@ -77,16 +77,16 @@ def mark_restarting(tx: Transaction, node_id: str) -> None:
         tx.put(replace(node, status=replace(node.status, restarting_since=tx.now)))
 
 
-def still_down(tx: Transaction, left_out: float) -> None:
-    """Correct the stored times at which nodes went down, after the leader's clock jumped forward by `left_out` seconds.
-    Otherwise their volumes would fail over early: a partitioned node counts on its own clock (`node_agent.fence`), and
-    must have stopped its tasks first."""
+def shift_down_times(tx: Transaction, clock_jump: float) -> None:
+    """Correct the stored times at which nodes went down, after the leader's clock jumped forward by `clock_jump`
+    seconds. Otherwise their volumes would fail over early: a partitioned node counts on its own clock
+    (`node_agent.fence`), and must have stopped its tasks first."""
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
-            tx.put(replace(node, status=replace(node.status, since=node.status.since + left_out)))
+            tx.put(replace(node, status=replace(node.status, since=node.status.since + clock_jump)))
     for volume in list(tx.view.volumes()):
         if (home := volume.removed_home) is not None and home.id == volume.node_id:
-            tx.put(replace(volume, removed_home=replace(home, down_since=home.down_since + left_out)))
+            tx.put(replace(volume, removed_home=replace(home, down_since=home.down_since + clock_jump)))
 
 
 def mark_left(tx: Transaction, node_id: str) -> None:
@@ -102,7 +102,7 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
             continue
         if task.node_id != peer.node_id:
             raise PermissionDenied(f"task {task.id} is not assigned to node {peer.node_id}")
-        status = merged(task.status, registration.believed(update.status))
+        status = merged(task.status, registration.sanitized(update.status))
         if status != task.status:
             tx.put(replace(task, status=status))
 

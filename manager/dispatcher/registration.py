@@ -108,14 +108,14 @@ def _storable(reason: Reason) -> bool:
     )
 
 
-def _believed_preflight(result: PreflightResult) -> PreflightResult:
+def _sanitized_preflight(result: PreflightResult) -> PreflightResult:
     error = result.error
     if error is not None and (error.causes or not _storable(error)):
         error = reasons.reason(Code.ERROR, detail=error.text[:MAX_MESSAGE_LENGTH])
     return PreflightResult(task_id=result.task_id[:MAX_NAME], error=error)
 
 
-def believed(status: TaskStatus) -> TaskStatus:
+def sanitized(status: TaskStatus) -> TaskStatus:
     """Return an agent's task status, cut to a size that the store can keep. Raises Invalid for a time that is not
     finite."""
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
@@ -124,7 +124,7 @@ def believed(status: TaskStatus) -> TaskStatus:
     if status.reason is not None and not _storable(status.reason):
         status = replace(status, reason=None)
     if status.preflight is not None:
-        status = replace(status, preflight=_believed_preflight(status.preflight))
+        status = replace(status, preflight=_sanitized_preflight(status.preflight))
     if status.image_volumes:
         paths = (path for path in status.image_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, image_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])

@@ -23,12 +23,19 @@ from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
 from manager.dispatcher.proxy_table import unsealed
-from manager.dispatcher.records import mark_down, mark_left, mark_restarting, redescribe, register, report
+from manager.dispatcher.records import (
+    mark_down,
+    mark_left,
+    mark_restarting,
+    register,
+    report,
+    update_description,
+)
 from manager.dispatcher.tables import with_single_ports
-from manager.dispatcher.usage_history import Figures
+from manager.dispatcher.usage_history import UsageHistory
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
-from manager.volumes.copy import is_current
+from manager.volumes.copy import supports_blocks
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -62,7 +69,7 @@ from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
 
-SHORTEST_CHECK, LONGEST_CHECK = 0.05, 1.0
+MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL = 0.05, 1.0
 """The bounds, in seconds, on the time between two heartbeat checks. Within them, a check runs when the next heartbeat
 could be overdue. A single-node cluster is checked only as often as its node sends heartbeats."""
 STALL_THRESHOLD = 0.1
@@ -75,12 +82,12 @@ probes. Both show that the machine is alive, so its supervisor will restart the 
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
-BEATS = 100
+MAX_HEARTBEAT_RATE = 100
 """The maximum number of heartbeats per second that the leader asks of all nodes together. With more nodes the period
 grows, so that a thousand nodes each send one every 10 seconds."""
-LONE_PERIOD = 10.0
+SINGLE_NODE_PERIOD = 10.0
 """The least number of seconds between heartbeats in a single-node cluster, which has nowhere to fail over to."""
-QUEUE = 1_000
+QUEUE_SIZE = 1_000
 """The maximum number of assignment updates buffered for a node. Beyond that, its stream is closed and it reconnects to
 get its complete assignments."""
 
@@ -92,11 +99,11 @@ class Session:
     id: str
     node_id: str
     addr: str
-    last_beat: float
+    last_heartbeat: float
     """The monotonic time of the last heartbeat."""
     answered: float = 0.0
     """The monotonic time at which its machine last answered a probe."""
-    cut: bool = False
+    disconnected: bool = False
     """Whether the agent's end of the connection was closed."""
     period: float = 0.0
     """The heartbeat period, in seconds, that the agent was last given."""
@@ -108,10 +115,10 @@ class Session:
     def end(self) -> None:
         self.messages.put_nowait(None)
         if self.deltas is not None:
-            cut_off(self.deltas)
+            abort_stream(self.deltas)
 
 
-def cut_off(queue: asyncio.Queue[Assignments | None]) -> None:
+def abort_stream(queue: asyncio.Queue[Assignments | None]) -> None:
     """End an agent's assignment stream immediately, even if its queue is full. The queued updates are dropped, because
     the agent gets its complete assignments when it reconnects."""
     while not queue.empty():
@@ -131,10 +138,10 @@ class Dispatcher:
         ids: IdSource,
         managers: Callable[[], Sequence[str]],
         unseal: Callable[[bytes], bytes],
-        answering: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
+        probe_hosts: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
         docker_socket: Path | None = None,
     ) -> None:
-        """`answering` probes the given IP addresses and returns those whose machines respond, even if their agents do
+        """`probe_hosts` probes the given IP addresses and returns those whose machines respond, even if their agents do
         not. `docker_socket` is this manager's Engine API socket."""
         self._controller = controller
         self._tracker = tracker
@@ -143,7 +150,7 @@ class Dispatcher:
         self._ids = ids
         self._managers = managers
         self._unseal = unseal
-        self._answering = answering
+        self._probe_hosts = probe_hosts
         self._relay = ImageRelay(controller, broker)
         self._docker_socket = DockerSocket(controller, docker_socket)
         self._sessions: dict[str, Session] = {}
@@ -156,7 +163,7 @@ class Dispatcher:
         probes."""
         self.stats: dict[str, ContainerStats] = {}
         """The latest stats of each running task."""
-        self.figures = Figures(clock)
+        self.figures = UsageHistory(clock)
         self.proxies: dict[str, ProxyReport] = {}
         """The latest report of each connected node's proxy, by node id."""
         self._draining = ConnectionDraining()
@@ -193,7 +200,7 @@ class Dispatcher:
             while (message := await session.messages.get()) is not None:
                 yield message
         finally:
-            session.cut = True
+            session.disconnected = True
             session.end()
 
     def _drop(self, node_id: str) -> None:
@@ -208,7 +215,7 @@ class Dispatcher:
             session_id=session.id,
             node=node,
             managers=tuple(self._managers()),
-            heartbeat_period=self._announced(session),
+            heartbeat_period=self._announce_period(session),
             data_path_port=self._spec().data_path_port,
             root_ca=self._trust(),
             takes_descriptions=True,
@@ -223,13 +230,15 @@ class Dispatcher:
     def _period(self) -> float:
         """Return the heartbeat period in seconds for the current number of nodes."""
         period = self._spec().heartbeat_period
-        return max(period, LONE_PERIOD if self._alone() else len(self._sessions) / BEATS)
+        return max(
+            period, SINGLE_NODE_PERIOD if self._is_single_node() else len(self._sessions) / MAX_HEARTBEAT_RATE
+        )
 
-    def _alone(self) -> bool:
+    def _is_single_node(self) -> bool:
         """Return whether the cluster has only one node."""
         return len(self._sessions) == 1 and len(list(islice(self._controller.state.view.nodes(), 2))) == 1
 
-    def _announced(self, session: Session) -> float:
+    def _announce_period(self, session: Session) -> float:
         """Return the heartbeat period to send to the agent. The agent adopts it after its next heartbeat, so until then
         the longer of the old and new periods applies."""
         period = self._period()
@@ -244,7 +253,7 @@ class Dispatcher:
 
     async def heartbeat(self, request: HeartbeatRequest, peer: Peer) -> HeartbeatResponse:
         session = self._session(request.session_id, peer)
-        session.last_beat = self._clock.monotonic()
+        session.last_heartbeat = self._clock.monotonic()
         session.period = self._period()
         if request.restarting:
             await self._controller.submit(lambda tx: mark_restarting(tx, peer.node_id))
@@ -272,16 +281,16 @@ class Dispatcher:
             # Add one period: heartbeats sent during the stall are still unread, and this check came when they were due.
             self._extend_deadlines(late + self._spec().heartbeat_period if late > STALL_THRESHOLD else 0.0)
             overdue = self._overdue_nodes(now)
-            await self._declare(overdue, await self._still_reachable(overdue))
+            await self._mark_down(overdue, await self._still_reachable(overdue))
 
     def _until_overdue(self, now: float) -> float:
-        period, grace = self._rhythm()
+        period, grace = self._heartbeat_settings()
         deadlines = [_deadline(s, period, grace) for s in self._sessions.values()]
-        longest = in_step(LONE_PERIOD) if self._alone() else LONGEST_CHECK
+        longest = in_step(SINGLE_NODE_PERIOD) if self._is_single_node() else MAX_CHECK_INTERVAL
         first = min([*deadlines, *self._unregistered.values()], default=now + longest)
-        return min(max(first - now, SHORTEST_CHECK), longest)
+        return min(max(first - now, MIN_CHECK_INTERVAL), longest)
 
-    def _rhythm(self) -> tuple[float, float]:
+    def _heartbeat_settings(self) -> tuple[float, float]:
         """Return the heartbeat period in seconds, and the number of periods that a node may miss."""
         return self._period(), self._spec().heartbeat_grace
 
@@ -289,34 +298,34 @@ class Dispatcher:
         spec = self._spec()
         overdue = [node for node in view.nodes() if node.id not in self._sessions]
         expected = [node for node in overdue if node.status.state != NodeState.DOWN]
-        period = max(spec.heartbeat_period, len(expected) / BEATS)
+        period = max(spec.heartbeat_period, len(expected) / MAX_HEARTBEAT_RATE)
         deadline = self._clock.monotonic() + NEW_LEADER_GRACE * period * spec.heartbeat_grace
         self._unregistered.update((node.id, deadline) for node in expected)
         self._takeover_ends = deadline + RESTART_GRACE
 
-    def _extend_deadlines(self, lost: float) -> None:
-        """Extend all heartbeat deadlines by the `lost` seconds for which this manager's process was stalled."""
-        if lost > 0:
+    def _extend_deadlines(self, stalled: float) -> None:
+        """Extend all heartbeat deadlines by the `stalled` seconds for which this manager's process was stalled."""
+        if stalled > 0:
             for session in self._sessions.values():
-                session.last_beat += lost
-            self._unregistered = {node: deadline + lost for node, deadline in self._unregistered.items()}
+                session.last_heartbeat += stalled
+            self._unregistered = {node: deadline + stalled for node, deadline in self._unregistered.items()}
 
     def _overdue_nodes(self, now: float) -> list[str]:
-        period, grace = self._rhythm()
+        period, grace = self._heartbeat_settings()
         overdue = [s.node_id for s in self._sessions.values() if now > _deadline(s, period, grace)]
         return overdue + [node for node, deadline in self._unregistered.items() if now > deadline]
 
     def _overdue(self, session: Session, now: float) -> bool:
-        return now > _deadline(session, *self._rhythm())
+        return now > _deadline(session, *self._heartbeat_settings())
 
     async def _still_reachable(self, overdue: Sequence[str]) -> Collection[str]:
         """Probe the machines of nodes that have missed their heartbeats. Returns the nodes whose machines still
         respond, and extends their deadlines."""
-        if self._answering is None or not overdue:
+        if self._probe_hosts is None or not overdue:
             return ()
         addresses = {node_id: self._address(node_id) for node_id in overdue}
-        there = await self._answering({address for address in addresses.values() if address})
-        found = [node_id for node_id, address in addresses.items() if address in there]
+        responding = await self._probe_hosts({address for address in addresses.values() if address})
+        found = [node_id for node_id, address in addresses.items() if address in responding]
         for node_id in found:
             if session := self._sessions.get(node_id):
                 session.answered = self._clock.monotonic()
@@ -338,19 +347,19 @@ class Dispatcher:
             return True
         return not registered and self._clock.monotonic() < self._takeover_ends
 
-    async def _declare(self, node_ids: Sequence[str], answering: Collection[str]) -> None:
+    async def _mark_down(self, node_ids: Sequence[str], responding: Collection[str]) -> None:
         for node_id in node_ids:
             session = self._sessions.get(node_id)
             if session is not None and not self._overdue(session, self._clock.monotonic()):
                 continue  # it reconnected while another node was being marked down
             self._drop(node_id)
-            if node_id in answering and self._agent_expected(node_id, registered=session is not None):
+            if node_id in responding and self._agent_expected(node_id, registered=session is not None):
                 self._unregistered[node_id] = self._clock.monotonic() + self._spec().heartbeat_period
                 continue
             log.warning("node %s is down: no heartbeat", node_id)
             try:
                 await self._controller.submit(
-                    partial(mark_down, node_id=node_id, answers=node_id in answering)
+                    partial(mark_down, node_id=node_id, answers=node_id in responding)
                 )
             except Unavailable as error:
                 if node_id not in self._sessions:
@@ -362,29 +371,29 @@ class Dispatcher:
     async def watch_assignments(self, request: AssignmentsRequest, peer: Peer) -> AsyncIterator[Assignments]:
         """Yield the node's complete assignments, then each change to them."""
         session = self._session(request.session_id, peer)
-        deltas: asyncio.Queue[Assignments | None] = asyncio.Queue(QUEUE)
+        deltas: asyncio.Queue[Assignments | None] = asyncio.Queue(QUEUE_SIZE)
 
-        def opening(view: View) -> Assignments:
+        def initial(view: View) -> Assignments:
             if session.deltas is not None:
-                cut_off(session.deltas)
+                abort_stream(session.deltas)
             session.deltas = deltas
             self._streams[peer.node_id] = deltas
             return self._tracker.open(view, peer.node_id)
 
         sequence = 0
         try:
-            yield self._opened(await self._controller.read(opening), peer.node_id)
+            yield self._decrypted(await self._controller.read(initial), peer.node_id)
             while (delta := await deltas.get()) is not None:
                 sequence += 1
-                yield replace(self._opened(delta, peer.node_id), complete=False, sequence=sequence)
+                yield replace(self._decrypted(delta, peer.node_id), complete=False, sequence=sequence)
         finally:
             if self._streams.get(peer.node_id) is deltas:
                 del self._streams[peer.node_id]
                 self._tracker.close(peer.node_id)
 
-    def _opened(self, assignments: Assignments, node_id: str) -> Assignments:
+    def _decrypted(self, assignments: Assignments, node_id: str) -> Assignments:
         """Return the assignments with their secrets decrypted, in a form that the node's agent can read."""
-        if not is_current(self._controller.state.view, node_id):
+        if not supports_blocks(self._controller.state.view, node_id):
             assignments = with_single_ports(assignments)
         if assignments.proxy is not None:
             assignments = replace(assignments, proxy=unsealed(assignments.proxy, self._unseal))
@@ -404,9 +413,9 @@ class Dispatcher:
         for changed in changes:
             if isinstance(changed.obj, Node):
                 self._node_changed(changed)
-                managers |= _api(changed.before) != _api(changed.after)
+                managers |= _api_address(changed.before) != _api_address(changed.after)
             elif isinstance(changed.obj, Cluster):
-                managers |= _sent_to_all(changed.before) != _sent_to_all(changed.after)
+                managers |= _broadcast_fields(changed.before) != _broadcast_fields(changed.after)
             elif isinstance(changed.before, Task) and (
                 not isinstance(changed.after, Task) or changed.after.status.state > TaskState.RUNNING
             ):
@@ -433,8 +442,12 @@ class Dispatcher:
 
     def _deliver(self, changes: Sequence[Changed]) -> None:
         view = self._controller.state.view
-        deaf = (n.id for n in view.nodes() if n.status.state == NodeState.READY and n.id not in self._streams)
-        for node_id, delta in self._draining.begin(changes, self._tracker.collect(view), deaf).items():
+        disconnected = (
+            n.id for n in view.nodes() if n.status.state == NodeState.READY and n.id not in self._streams
+        )
+        for node_id, delta in self._draining.begin(
+            changes, self._tracker.collect(view), disconnected
+        ).items():
             self._send(node_id, delta)
 
     def _send(self, node_id: str, delta: Assignments) -> None:
@@ -445,13 +458,13 @@ class Dispatcher:
             deltas.put_nowait(delta)
         except asyncio.QueueFull:
             log.warning("node %s is not reading its assignments: closing its stream", node_id)
-            cut_off(deltas)
+            abort_stream(deltas)
 
     # ------------------------------------------------------------------------------ status
 
     async def update_status(self, request: UpdateStatusRequest, peer: Peer) -> Empty:
         """Store a batch of status reports. Returns once they are committed."""
-        self._session(request.session_id, peer).last_beat = self._clock.monotonic()
+        self._session(request.session_id, peer).last_heartbeat = self._clock.monotonic()
         if request.proxy is not None:
             self.proxies[peer.node_id] = replace(request.proxy, node_id=peer.node_id)
         if request.applied:
@@ -459,22 +472,22 @@ class Dispatcher:
                 self._send(node_id, Assignments(complete=False, released=released))
         if (description := request.description) is not None:
             registration.check(SessionRequest(description=description))
-            await self._controller.submit(lambda tx: redescribe(tx, description, peer))
+            await self._controller.submit(lambda tx: update_description(tx, description, peer))
         if request.stats:
-            await self._controller.read(lambda view: self._take_stats(view, request.stats, peer))
+            await self._controller.read(lambda view: self._record_stats(view, request.stats, peer))
         if request.machine and (node := self._controller.state.view.get(Node, peer.node_id)):
-            self.figures.take_machine(node, request.machine)
+            self.figures.record_machine(node, request.machine)
         if request.updates:
             await self._controller.submit(lambda tx: report(tx, request.updates, peer))
         return Empty()
 
-    def _take_stats(self, view: View, stats: Iterable[ContainerStats], peer: Peer) -> None:
-        for figures in stats:
-            task = view.get(Task, figures.task_id)
+    def _record_stats(self, view: View, stats: Iterable[ContainerStats], peer: Peer) -> None:
+        for sample in stats:
+            task = view.get(Task, sample.task_id)
             running = task is not None and task.status.state <= TaskState.RUNNING
             if task is not None and running and task.node_id == peer.node_id:
-                self.figures.take(task, self.stats.get(task.id), figures)
-                self.stats[figures.task_id] = figures
+                self.figures.record(task, self.stats.get(task.id), sample)
+                self.stats[sample.task_id] = sample
 
     # ------------------------------------------------------------------------------ streams
 
@@ -494,25 +507,25 @@ class Dispatcher:
         self._session(request.session_id, peer)
         async with contextlib.aclosing(
             self._relay.copy(request.reference, peer.node_id, request.have, request.token)
-        ) as pieces:
-            async for piece in pieces:
-                yield piece
+        ) as chunks:
+            async for chunk in chunks:
+                yield chunk
 
     async def docker_socket(
-        self, pieces: AsyncIterator[SocketPiece], peer: Peer
+        self, chunks: AsyncIterator[SocketPiece], peer: Peer
     ) -> AsyncIterator[SocketPiece]:
         """Relay a connection from one of the node's containers to the Docker socket."""
-        async with contextlib.aclosing(self._docker_socket.serve(peer.node_id, pieces)) as answers:
-            async for piece in answers:
-                yield piece
+        async with contextlib.aclosing(self._docker_socket.serve(peer.node_id, chunks)) as answers:
+            async for chunk in answers:
+                yield chunk
 
 
 def _deadline(session: Session, period: float, grace: float) -> float:
     """Return the time at which the session's node counts as down unless another heartbeat arrives. Heartbeats are
     expected every `period` seconds."""
-    due = session.last_beat + max(session.period, period) * grace
+    due = session.last_heartbeat + max(session.period, period) * grace
     last = due + RESTART_GRACE
-    return last if session.cut else min(max(due, session.answered + period), last)
+    return last if session.disconnected else min(max(due, session.answered + period), last)
 
 
 def _concerns_agent(before: Node, after: Node) -> bool:
@@ -523,11 +536,11 @@ def _concerns_agent(before: Node, after: Node) -> bool:
     return wanted or before.spec != after.spec or (previous is None) != (now is None)
 
 
-def _api(obj: object) -> str:
+def _api_address(obj: object) -> str:
     """Return a manager's API address, or "" for any other object."""
     return obj.manager_status.api if isinstance(obj, Node) and obj.manager_status is not None else ""
 
 
-def _sent_to_all(obj: object) -> tuple[str, int]:
+def _broadcast_fields(obj: object) -> tuple[str, int]:
     """Return the parts of the cluster record that every node needs: the trusted roots and the data path port."""
     return (trust_of(obj.root_ca), obj.spec.data_path_port) if isinstance(obj, Cluster) else ("", 0)

@@ -36,7 +36,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import PortConfig
 
-MOST_SINGLE_PORTS = 16
+MAX_SINGLE_PORTS = 16
 """A service with more ingress ports than this gets one combined entry in the ingress table, instead of one entry per
 port."""
 
@@ -56,22 +56,22 @@ class MemberTable:
         self._node_addrs: tuple[str, ...] = ()
         self._tunnel_ends: tuple[TunnelEnd, ...] = ()
         self._value: NetworkTable | None = None
-        self.renew(view, network, self.tasks(view), stale=True)
+        self.refresh(view, network, self.tasks(view), stale=True)
         self.number = 0
 
     def tasks(self, view: View) -> list[str]:
         """Return the ids of the tasks that are members or may become members."""
-        there = {task.id: None for task in view.tasks_of_network(self._network.id)}
-        return list({**there, **dict.fromkeys(self._members)})
+        ids = {task.id: None for task in view.tasks_of_network(self._network.id)}
+        return list({**ids, **dict.fromkeys(self._members)})
 
-    def renew(self, view: View, network: Network, task_ids: Iterable[str], *, stale: bool) -> bool:
+    def refresh(self, view: View, network: Network, task_ids: Iterable[str], *, stale: bool) -> bool:
         """Update the table's entries for these tasks from the cluster state. With `stale`, also update the network's
         settings and its services. Returns whether the table changed."""
-        members, removed = self._renew_members(view, task_ids)
+        members, removed = self._refresh_members(view, task_ids)
         services, removed_services, node_addrs, same = (), (), None, True
         if stale:
-            services, removed_services = self._renew_services(view, network)
-            node_addrs = self._renew_node_addrs(view, network)
+            services, removed_services = self._refresh_services(view, network)
+            node_addrs = self._refresh_node_addrs(view, network)
             same = _same_network(self._network, network)
             self._network = network
         change = NetworkChange(
@@ -81,7 +81,7 @@ class MemberTable:
             services=services,
             removed_services=removed_services,
             node_addrs=node_addrs,
-            tunnel_ends=self._renew_tunnel_ends(view),
+            tunnel_ends=self._refresh_tunnel_ends(view),
         )
         if same and change == NetworkChange(network_id=network.id):
             return False
@@ -90,7 +90,7 @@ class MemberTable:
         self._value = None
         return True
 
-    def _renew_members(
+    def _refresh_members(
         self, view: View, task_ids: Iterable[str]
     ) -> tuple[tuple[Member, ...], tuple[str, ...]]:
         members: list[Member] = []
@@ -109,7 +109,7 @@ class MemberTable:
                 members.append(member)
         return tuple(members), tuple(removed)
 
-    def _renew_services(
+    def _refresh_services(
         self, view: View, network: Network
     ) -> tuple[tuple[ServiceEntry, ...], tuple[str, ...]]:
         before = self._services
@@ -117,14 +117,14 @@ class MemberTable:
         changed = tuple(entry for id, entry in self._services.items() if before.get(id) != entry)
         return changed, tuple(id for id in before if id not in self._services)
 
-    def _renew_node_addrs(self, view: View, network: Network) -> tuple[str, ...] | None:
+    def _refresh_node_addrs(self, view: View, network: Network) -> tuple[str, ...] | None:
         addresses = node_addresses(view) if network.spec.ingress else ()
         if addresses == self._node_addrs:
             return None
         self._node_addrs = addresses
         return addresses
 
-    def _renew_tunnel_ends(self, view: View) -> tuple[TunnelEnd, ...] | None:
+    def _refresh_tunnel_ends(self, view: View) -> tuple[TunnelEnd, ...] | None:
         """Update the table's VXLAN tunnel endpoints. These are the nodes that have tasks on the network; for the
         ingress network they are all nodes, since any node may accept a connection."""
         if not self._network.spec.encrypted:
@@ -202,7 +202,7 @@ class IngressTable:
             if _mesh_ports(service):
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
-    def renew(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
+    def refresh(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
         """Update the table's entries for these services, and for the given tasks of each, from the cluster state.
         Returns whether the table changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
@@ -240,12 +240,12 @@ class IngressTable:
         same = tuple(port for entry in known for port in (entry.port, *entry.more_ports)) == ports
         if same and not moved:
             return False
-        behind = targets.all()
-        if len(ports) > MOST_SINGLE_PORTS:
+        backends = targets.all()
+        if len(ports) > MAX_SINGLE_PORTS:
             more = known[0].more_ports if same else ports[1:]  # the same tuple is not encoded again
-            entries = [IngressPort(service_id=service_id, port=ports[0], more_ports=more, targets=behind)]
+            entries = [IngressPort(service_id=service_id, port=ports[0], more_ports=more, targets=backends)]
         else:
-            entries = [IngressPort(service_id=service_id, port=port, targets=behind) for port in ports]
+            entries = [IngressPort(service_id=service_id, port=port, targets=backends) for port in ports]
         self._ports[service_id] = tuple(entries)
         return True
 

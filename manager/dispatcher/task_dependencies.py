@@ -33,7 +33,7 @@ def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
 
 
 @dataclass(slots=True)
-class Needs:
+class Dependencies:
     """The secrets, configs, volumes and networks that a node's live tasks need."""
 
     secrets: dict[str, Secret] = field(default_factory=dict[str, Secret])
@@ -42,8 +42,8 @@ class Needs:
     networks: dict[str, None] = field(default_factory=dict[str, None])
 
 
-def needs_of(view: View, tasks: Iterable[Task]) -> Needs:
-    needs = Needs()
+def dependencies_of(view: View, tasks: Iterable[Task]) -> Dependencies:
+    needs = Dependencies()
     for task in tasks:
         if not holds_resources(task):
             continue

@@ -14,21 +14,21 @@ from pyswarm.clock import Clock
 from pyswarm.objects import ContainerStats, Node, Task
 
 MINUTE = 60.0
-HOUR = 60
+HISTORY_MINUTES = 60
 """The number of minutes of history that is kept."""
-STALE = 30.0
+STALE_AFTER = 30.0
 """Seconds without a report after which a machine's usage is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
-class _TaskUse:
+class _TaskUsage:
     service: str
     node: str
     cpu: float
     memory: int
 
 
-class _Past:
+class _History:
     """The usage history of one service, node or machine, with one sample per minute."""
 
     __slots__ = ("cpu", "disk", "memory")
@@ -42,30 +42,30 @@ class _Past:
         """Append CPU, memory and, for a machine, disk usage."""
         for series, value in zip((self.cpu, self.memory, self.disk), values, strict=False):
             series.append(value)
-            del series[:-HOUR]
+            del series[:-HISTORY_MINUTES]
 
 
-class Figures:
+class UsageHistory:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._tasks: dict[str, _TaskUse] = {}
-        self._services: dict[str, _Past] = {}
-        self._nodes: dict[str, _Past] = {}
+        self._tasks: dict[str, _TaskUsage] = {}
+        self._services: dict[str, _History] = {}
+        self._nodes: dict[str, _History] = {}
         self._machines: dict[str, tuple[float, Use]] = {}
         """The time and content of each machine's last report."""
-        self._machine_pasts: dict[str, _Past] = {}
+        self._machine_histories: dict[str, _History] = {}
         self._next = 0.0
         """When the current minute ends."""
 
-    def take(self, task: Task, before: ContainerStats | None, now: ContainerStats) -> None:
+    def record(self, task: Task, before: ContainerStats | None, now: ContainerStats) -> None:
         """Record a task's new stats, given its previous ones."""
         self._end_minute()
         seconds = now.timestamp - before.timestamp if before is not None else 0.0
         used = max(0, now.cpu_nanos - before.cpu_nanos) if before is not None else 0
         cpu = used / 1e9 / seconds if seconds > 0 else 0.0
-        self._tasks[task.id] = _TaskUse(task.service_id, task.node_id, cpu, now.memory)
+        self._tasks[task.id] = _TaskUsage(task.service_id, task.node_id, cpu, now.memory)
 
-    def take_machine(self, node: Node, stats: MachineStats) -> None:
+    def record_machine(self, node: Node, stats: MachineStats) -> None:
         """Record a machine's report."""
         self._end_minute()
         share = min(stats.cpu_share, 1.0) if stats.cpu_share > 0 else 0.0
@@ -74,14 +74,14 @@ class Figures:
         self._machines[node.id] = (self._clock.monotonic(), use)
 
     def _current_machines(self) -> list[Use]:
-        oldest = self._clock.monotonic() - STALE
+        oldest = self._clock.monotonic() - STALE_AFTER
         self._machines = {id: report for id, report in self._machines.items() if report[0] >= oldest}
         return [self._machines[id][1] for id in sorted(self._machines)]
 
-    def _with_past(self, use: Use) -> Use:
-        past = self._machine_pasts.get(use.id) or _Past()
+    def _with_history(self, use: Use) -> Use:
+        history = self._machine_histories.get(use.id) or _History()
         return replace(
-            use, cpu_hour=tuple(past.cpu), memory_hour=tuple(past.memory), disk_hour=tuple(past.disk)
+            use, cpu_hour=tuple(history.cpu), memory_hour=tuple(history.memory), disk_hour=tuple(history.disk)
         )
 
     def forget(self, task_id: str) -> None:
@@ -96,7 +96,7 @@ class Figures:
             _remember(self._services, services)
             _remember(self._nodes, nodes)
             _remember(
-                self._machine_pasts,
+                self._machine_histories,
                 {use.id: (use.cpu, use.memory, use.disk) for use in self._current_machines()},
             )
         self._next = now + MINUTE
@@ -111,15 +111,17 @@ class Figures:
                 sums[owner] = (cpu + use.cpu, memory + use.memory)
         return services, nodes
 
-    def now(self, of_tasks: Collection[str] = (), *, past: bool = False) -> FiguresResponse:
-        """Return the current usage. `past` adds the last hour, and `of_tasks` names services whose tasks are listed
-        individually."""
+    def now(self, of_tasks: Collection[str] = (), *, with_history: bool = False) -> FiguresResponse:
+        """Return the current usage. `with_history` adds the last hour, and `of_tasks` names services whose tasks are
+        listed individually."""
         services, nodes = self._sums()
         wanted = frozenset(of_tasks)
         return FiguresResponse(
-            services=tuple(_uses(services, self._services if past else {})),
-            nodes=tuple(_uses(nodes, self._nodes if past else {})),
-            machines=tuple(self._with_past(use) if past else use for use in self._current_machines()),
+            services=tuple(_uses(services, self._services if with_history else {})),
+            nodes=tuple(_uses(nodes, self._nodes if with_history else {})),
+            machines=tuple(
+                self._with_history(use) if with_history else use for use in self._current_machines()
+            ),
             tasks=tuple(
                 Use(id=id, cpu=round(use.cpu, 3), memory=use.memory)
                 for id, use in sorted(self._tasks.items())
@@ -128,21 +130,21 @@ class Figures:
         )
 
 
-def _remember(pasts: dict[str, _Past], sums: Mapping[str, tuple[float, ...]]) -> None:
-    for gone in [owner for owner in pasts if owner not in sums]:
-        del pasts[gone]
+def _remember(histories: dict[str, _History], sums: Mapping[str, tuple[float, ...]]) -> None:
+    for gone in [owner for owner in histories if owner not in sums]:
+        del histories[gone]
     for owner, values in sums.items():
-        pasts.setdefault(owner, _Past()).add(*values)
+        histories.setdefault(owner, _History()).add(*values)
 
 
-def _uses(sums: Mapping[str, tuple[float, int]], pasts: Mapping[str, _Past]) -> Iterable[Use]:
-    nothing = _Past()
+def _uses(sums: Mapping[str, tuple[float, int]], histories: Mapping[str, _History]) -> Iterable[Use]:
+    empty = _History()
     for owner, (cpu, memory) in sorted(sums.items()):
-        past = pasts.get(owner, nothing)
+        history = histories.get(owner, empty)
         yield Use(
             id=owner,
             cpu=round(cpu, 3),
             memory=memory,
-            cpu_hour=tuple(past.cpu),
-            memory_hour=tuple(past.memory),
+            cpu_hour=tuple(history.cpu),
+            memory_hour=tuple(history.memory),
         )

@@ -37,12 +37,13 @@ from pyswarm.transport.wire import from_bytes, to_bytes
 
 log = logging.getLogger(__name__)
 
-CHECKS, DEPLOYS = 8, 2
+MAX_CHECKS, MAX_DEPLOYS = 8, 2
 """The maximum numbers of concurrent polls, and of concurrent fetches and builds."""
 JOB_TIMEOUT = 3600.0
-RETRY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
-"""A failed check is retried `QUICK_RETRIES` times, with a delay that grows by `RETRY` seconds each time. Then its error
-is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is off."""
+RETRY_DELAY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
+"""A failed check is retried `QUICK_RETRIES` times, with a delay that grows by `RETRY_DELAY` seconds each time. Then its
+error is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is
+off."""
 MAX_ERROR, MAX_WARNINGS, MAX_BROKEN = 3000, 20, 10
 """The most that a source stores: characters of an error, warnings, and broken commits."""
 
@@ -66,7 +67,7 @@ class GitFollower:
         self._due: dict[str, float] = {}
         """When to check each stack next, by the monotonic clock. A stack without an entry is due."""
         self._failures: dict[str, int] = {}
-        self._checks, self._deploys = asyncio.Semaphore(CHECKS), asyncio.Semaphore(DEPLOYS)
+        self._checks, self._deploys = asyncio.Semaphore(MAX_CHECKS), asyncio.Semaphore(MAX_DEPLOYS)
 
     def check_soon(self, stack: str) -> None:
         """Check the stack's repository as soon as no other check of it is running."""
@@ -140,12 +141,12 @@ class GitFollower:
     async def _failed(self, source: GitSource, error: str) -> None:
         failures = self._failures[source.id] = self._failures.get(source.id, 0) + 1
         if failures <= QUICK_RETRIES:
-            self._schedule(source.id, RETRY * failures)
+            self._schedule(source.id, RETRY_DELAY * failures)
             return
         self._schedule(source.id, source.settings.poll or SLOW_RETRY)
         if not source.trouble:
             log.warning("stack %s cannot be deployed from git: %s", source.id, error)
-        await self._change(source, partial(_troubled, error[:MAX_ERROR]))
+        await self._change(source, partial(_with_error, error[:MAX_ERROR]))
 
     async def _change(
         self, source: GitSource, change: Callable[[GitSource, Transaction], GitSource]
@@ -192,7 +193,7 @@ class GitFollower:
         self, source: GitSource, repository: Remote, commit: str, subject: str, directory: Path
     ) -> None:
         log.info("deploying commit %s of stack %s", commit[:7], source.id)
-        source = await self._change(source, partial(_begun, commit))
+        source = await self._change(source, partial(_start_attempt, commit))
         if not source.attempt:
             return
         try:
@@ -203,7 +204,7 @@ class GitFollower:
             result = await self._run_job(source, subject, directory / "files")
         if result.outcome == "interrupted":
             raise GitFailed(f"commit {commit[:7]} could not be deployed this time: {result.error}")
-        await self._change(source, partial(_concluded, source.attempt, subject, result))
+        await self._change(source, partial(_with_result, source.attempt, subject, result))
 
     async def _run_job(self, source: GitSource, subject: str, checkout: Path) -> GitJobResult:
         job = GitJob(
@@ -239,21 +240,21 @@ def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
     return {each.id: _connection(each) for each in found}, {s.id for s in found if sources.may_start(view, s)}
 
 
-def _begun(commit: str, source: GitSource, tx: Transaction) -> GitSource:
+def _start_attempt(commit: str, source: GitSource, tx: Transaction) -> GitSource:
     """Start an attempt to deploy the commit, unless it was deployed, or following was paused, during the fetch."""
     if not source.requested and (commit == source.commit or not sources.following(source)):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 
 
-def _troubled(error: str, source: GitSource, tx: Transaction) -> GitSource:
+def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
     """Store the error of a failing check. A deploy that a user requested stays pending only if the stack is polled."""
     return replace(
         sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
     )
 
 
-def _concluded(
+def _with_result(
     attempt: str, subject: str, result: GitJobResult, source: GitSource, tx: Transaction
 ) -> GitSource:
     """Store the result of a commit's deploy job: its warnings, or its error and a notification."""

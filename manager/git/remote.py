@@ -153,7 +153,7 @@ class Remote:
         """Write the commit's files to a new directory. Raises Invalid if they exceed the size limits."""
         refusal = Invalid(f"the commit has more than {MAX_FILES} files or {MAX_BYTES >> 20} MiB")
         try:
-            listing = await self._git("ls-tree", "-rtl", commit, inside=repository, most=MAX_FILES * 256)
+            listing = await self._git("ls-tree", "-rtl", commit, inside=repository, max_bytes=MAX_FILES * 256)
         except child_process.TooMuchOutput:
             raise refusal from None
         if listing.count("\n") > MAX_FILES or await asyncio.to_thread(_total_size, listing) > MAX_BYTES:
@@ -162,7 +162,11 @@ class Remote:
         await self._git(f"--work-tree={directory}", "read-tree", "--reset", "-u", commit, inside=repository)
 
     async def _git(
-        self, *arguments: str, inside: Path | None = None, timeout: float = FETCH_TIMEOUT, most: int = 1 << 20
+        self,
+        *arguments: str,
+        inside: Path | None = None,
+        timeout: float = FETCH_TIMEOUT,
+        max_bytes: int = 1 << 20,
     ) -> str:
         environment = {
             **{name: os.environ[name] for name in _INHERITED if name in os.environ},
@@ -176,16 +180,18 @@ class Remote:
         options = (word for name, value in settings.items() for word in ("-c", f"{name}={value}"))
         command = ("prlimit", f"--fsize={MAX_BYTES}", "git", *options, *arguments)
         try:
-            done = await child_process.run(command, timeout=timeout, environment=environment, most=most)
+            done = await child_process.run(
+                command, timeout=timeout, environment=environment, max_bytes=max_bytes
+            )
         except TimeoutError:
             raise GitFailed(f"{self.settings.url} did not answer within {timeout:g} s") from None
         if done.code:
-            said = " ".join("".join(c if c.isprintable() else " " for c in done.errors).split())[-500:]
+            stderr = " ".join("".join(c if c.isprintable() else " " for c in done.errors).split())[-500:]
             hint = (
                 "" if self.settings.secret else ". If it is private, pass its credentials with --git-secret"
             )
             raise GitFailed(
-                f"cannot read {self.settings.url}: {said.removeprefix('fatal: ').rstrip('.')}{hint}"
+                f"cannot read {self.settings.url}: {stderr.removeprefix('fatal: ').rstrip('.')}{hint}"
             )
         return done.output.decode(errors="replace")
 

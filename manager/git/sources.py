@@ -41,7 +41,7 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
     stack, name = source.id, source.settings.secret
     try:
         access = access_of(view, Peer("user", source.author_id) if source.author_id else Peer("admin"), now)
-        access.judge_stack(view, DeployRequest(stack=stack))
+        access.authorize_stack(view, DeployRequest(stack=stack))
     except PermissionDenied:
         raise PermissionDenied(
             f"{source.author}, who connected the repository, may no longer deploy stack {stack}: connect it again "
@@ -68,7 +68,7 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         access = replace(access, grants=(Grant(role="operator"),))
     try:
         response = deploys.deploy(tx, builder, request, access)
-        access.judge(tx.view, tx.changes)
+        access.authorize(tx.view, tx.changes)
     except PermissionDenied as error:
         hint = (
             ". To allow this, connect the repository with `pyswarm stack deploy --git URL --privileged`"

@@ -18,7 +18,7 @@ from typing import Literal
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from manager.keys import lock, tls_check
-from manager.keys.external_ca import Cfssl, Outside
+from manager.keys.external_ca import Cfssl, ExternalSigner
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import Signer, issued, signer_of
 from manager.raft.roles import versions
@@ -42,11 +42,11 @@ _ATTEMPTS = 10
 class Authority:
     """The CA's operations on the cluster record. Keys are decrypted when needed and not kept."""
 
-    def __init__(self, sealer: Sealer, clock: Clock, outside: Outside | None = None) -> None:
-        """`outside` is the client for the cluster's external CAs, if it has any."""
+    def __init__(self, sealer: Sealer, clock: Clock, external: ExternalSigner | None = None) -> None:
+        """`external` is the client for the cluster's external CAs, if it has any."""
         self._sealer = sealer
         self._clock = clock
-        self._outside = outside if outside is not None else Cfssl()
+        self._external = external if external is not None else Cfssl()
 
     # ------------------------------------------------------------------------------------- the cluster
 
@@ -59,7 +59,7 @@ class Authority:
             pki.check_root(root, now)
             tls_check.check_root(root, now)
         elif spec.external_cas:
-            root = pki.KeyPair(_outside_root(spec.external_cas, now).encode(), b"")
+            root = pki.KeyPair(_external_root(spec.external_cas, now).encode(), b"")
         else:
             root = pki.create_root(now)
         ca = RootCA(cert=root.cert.decode(), key=self._sealer.seal(root.key), join_tokens=tokens)
@@ -100,23 +100,23 @@ class Authority:
                 raise Invalid(
                     "the new root CA has the same key as the current root CA: a rotation needs a new key"
                 )
-        crossed = self._cross_signed(cluster, new, now)
-        self._check_new_root(cluster, new, cas, crossed, now)
-        rotation = RootRotation(cert=cert, key=self._sealer.seal(new.key), cross_signed=crossed)
+        cross_signed = self._cross_signed(cluster, new, now)
+        self._check_new_root(cluster, new, cas, cross_signed, now)
+        rotation = RootRotation(cert=cert, key=self._sealer.seal(new.key), cross_signed=cross_signed)
         return replace(cluster, spec=spec, root_ca=replace(ca, rotation=rotation))
 
     def _check_new_root(
-        self, cluster: Cluster, new: pki.KeyPair, cas: Sequence[ExternalCA], crossed: str, now: float
+        self, cluster: Cluster, new: pki.KeyPair, cas: Sequence[ExternalCA], cross_signed: str, now: float
     ) -> None:
         """Check that nodes will trust what the new root signs, before anything depends on it. Raises Invalid, or
         Unavailable if the external CA does not sign."""
         if new.key:
-            tls_check.check_root(new, now, chain=crossed, before=cluster.root_ca.cert)
+            tls_check.check_root(new, now, chain=cross_signed, before=cluster.root_ca.cert)
             return
         key, subject = pki.new_key(), pki.Subject("trial", "manager", cluster.id, ("127.0.0.1",))
         csr = pki.create_request(key).decode()
-        cert = self._outside.sign(cas, new.cert.decode(), csr, subject, now)
-        tls_check.check_signed(pki.KeyPair(cert.rstrip() + b"\n" + crossed.encode(), key), new.cert)
+        cert = self._external.sign(cas, new.cert.decode(), csr, subject, now)
+        tls_check.check_signed(pki.KeyPair(cert.rstrip() + b"\n" + cross_signed.encode(), key), new.cert)
 
     @staticmethod
     def _new_root(request: RotateCARequest, now: float) -> pki.KeyPair:
@@ -147,7 +147,7 @@ class Authority:
                 "the cluster has"
             )
         csr = pki.root_request(new).decode()
-        return self._outside.cross_sign(cluster.spec.external_cas, ca.cert, csr, now).decode()
+        return self._external.cross_sign(cluster.spec.external_cas, ca.cert, csr, now).decode()
 
     # ---------------------------------------------------------------------------------------- autolock
 
@@ -208,24 +208,26 @@ class Authority:
         """Sign the node's request with the role in its spec, and return the certificate (PEM). Blocks while an external
         CA signs."""
         role: NodeRole = node.spec.role
-        life = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)
-        return self._certificate(cluster, csr, pki.Subject(node.id, role, cluster.id, _addresses(node)), life)
+        lifetime = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)
+        return self._certificate(
+            cluster, csr, pki.Subject(node.id, role, cluster.id, _addresses(node)), lifetime
+        )
 
-    async def sign_soon(self, cluster: Cluster, csr: str, node: Node) -> str:
+    async def sign_async(self, cluster: Cluster, csr: str, node: Node) -> str:
         """Sign the node's certificate request like `sign`, but without blocking the event loop while an external CA
         responds."""
         if signer_of(cluster.root_ca).key:
             return self.sign(cluster, csr, node)
         return await asyncio.to_thread(self.sign, cluster, csr, node)
 
-    def _certificate(self, cluster: Cluster, csr: str, subject: pki.Subject, life: float) -> str:
+    def _certificate(self, cluster: Cluster, csr: str, subject: pki.Subject, lifetime: float) -> str:
         """Sign a request locally, or with the external CA, which then decides the lifetime."""
         now, signer = self._clock.now(), signer_of(cluster.root_ca)
         if signer.key:
             chain = signer.chain.encode()
-            return pki.sign(self._pair(signer), csr.encode(), subject, now, life, chain).decode()
+            return pki.sign(self._pair(signer), csr.encode(), subject, now, lifetime, chain).decode()
         pki.check_request(csr.encode())
-        cert = self._outside.sign(cluster.spec.external_cas, signer.cert, csr, subject, now)
+        cert = self._external.sign(cluster.spec.external_cas, signer.cert, csr, subject, now)
         return cert.decode().rstrip() + "\n" + signer.chain
 
     def issue_node(self, cluster: Cluster, node: Node) -> pki.KeyPair:
@@ -245,7 +247,7 @@ class Authority:
         return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), pki.NODE_LIFE)
 
 
-def _outside_root(cas: Sequence[ExternalCA], now: float) -> str:
+def _external_root(cas: Sequence[ExternalCA], now: float) -> str:
     """Return the root certificate of a new cluster's external CAs."""
     certs = [ca.ca_cert for ca in cas if ca.ca_cert]
     if not certs:
@@ -364,7 +366,7 @@ class CAService:
     async def _sign(self, cluster: Cluster, csr: str, node: Node) -> IssueResponse | None:
         """Sign the request and record the certificate on the node. Returns None if the record was changed
         concurrently."""
-        cert = await self._authority.sign_soon(cluster, csr, node)
+        cert = await self._authority.sign_async(cluster, csr, node)
         now = self._clock.now()
         meta = replace(node.meta, updated_at=now)
         changed = replace(issued(node, pki.identity(cert), now), role=node.spec.role, meta=meta)

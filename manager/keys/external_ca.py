@@ -20,7 +20,7 @@ from pyswarm.transport import pki
 
 TIMEOUT = 5.0
 """The timeout in seconds for a CA's response, as in SwarmKit."""
-MAX_ANSWER = 1024 * 1024
+MAX_RESPONSE_BYTES = 1024 * 1024
 CROSS_SIGN_PROFILE = "CA"
 """The profile that a CA uses to cross-sign another root during a rotation."""
 _UNITS: Mapping[pki.Role, str] = {
@@ -31,7 +31,7 @@ _UNITS: Mapping[pki.Role, str] = {
 }
 
 
-class Outside(Protocol):
+class ExternalSigner(Protocol):
     """The interface of an external CA, which signs certificates when the cluster does not have the root's key. Its
     calls block."""
 
@@ -63,21 +63,23 @@ class Cfssl:
             "crl_override": "",
             "label": "",
         }
-        return self._asked(cas, root, body, lambda cert: _check(cert, root, csr, subject, now))
+        return self._request_certificate(cas, root, body, lambda cert: _check(cert, root, csr, subject, now))
 
     def cross_sign(self, cas: Sequence[ExternalCA], root: str, csr: str, now: float) -> bytes:
         """Return a certificate (PEM) for the other root in the request, cross-signed by `root`."""
         body = {"certificate_request": csr, "profile": CROSS_SIGN_PROFILE, "hosts": [], "label": ""}
-        return self._asked(cas, root, body, lambda cert: pki.check_cross_signed(cert, root, csr.encode()))
+        return self._request_certificate(
+            cas, root, body, lambda cert: pki.check_cross_signed(cert, root, csr.encode())
+        )
 
-    def _asked(
+    def _request_certificate(
         self, cas: Sequence[ExternalCA], root: str, body: object, check: Callable[[bytes], None]
     ) -> bytes:
         """Send the request to each external CA that is configured for this root in turn, and return the first valid
         certificate."""
-        mine = [ca for ca in cas if pki.key_id(ca.ca_cert or root) == pki.key_id(root)]
+        matching = [ca for ca in cas if pki.key_id(ca.ca_cert or root) == pki.key_id(root)]
         reasons: list[str] = []
-        for ca in mine:
+        for ca in matching:
             try:
                 cert = self._post(ca.url, root, body)
                 check(cert)
@@ -100,11 +102,12 @@ class Cfssl:
         )
         try:
             with opener.open(request, timeout=TIMEOUT) as answer:
-                raw = answer.read(MAX_ANSWER + 1)
+                raw = answer.read(MAX_RESPONSE_BYTES + 1)
         except urllib.error.HTTPError as error:
             with error:
                 raise Unavailable(
-                    _reason(error.read(MAX_ANSWER)) or f"the CA answered with HTTP status {error.code}"
+                    _reason(error.read(MAX_RESPONSE_BYTES))
+                    or f"the CA answered with HTTP status {error.code}"
                 ) from None
         except (OSError, ValueError) as error:
             raise Unavailable(f"the CA cannot be reached: {getattr(error, 'reason', error)}") from None
@@ -145,7 +148,7 @@ def parse(text: str) -> ExternalCA:
 
 
 def _certificate(raw: bytes) -> bytes:
-    if len(raw) > MAX_ANSWER:
+    if len(raw) > MAX_RESPONSE_BYTES:
         raise Unavailable("the CA's response is too long")
     try:
         answer = json.loads(raw)
@@ -166,10 +169,14 @@ def _reason(raw: bytes) -> str:
 
 def _check(cert: bytes, root: str, csr: str, subject: pki.Subject, now: float) -> None:
     """Raise PermissionDenied unless the certificate matches the request."""
-    who = pki.verify(cert, root, now)
-    if (who.node_id, who.role, who.cluster_id) != (subject.node_id, subject.role, subject.cluster_id):
+    identity = pki.verify(cert, root, now)
+    if (identity.node_id, identity.role, identity.cluster_id) != (
+        subject.node_id,
+        subject.role,
+        subject.cluster_id,
+    ):
         raise PermissionDenied(
-            f"the CA issued a certificate for {who.node_id} as {who.role}, not for {subject.node_id} as "
+            f"the CA issued a certificate for {identity.node_id} as {identity.role}, not for {subject.node_id} as "
             f"{subject.role}"
         )
     if not pki.is_for(cert, csr.encode()):

@@ -92,7 +92,7 @@ class Vault:
     def follow(self, sealer: Sealer, text: str) -> bool:
         """Lock the keys on disk with this unlock key, or unlock them for "". Returns whether anything changed."""
         if not text:
-            return self._in_clear(sealer)
+            return self._store_unencrypted(sealer)
         key = parse(text)
         if key == self._key and not self._seal_key.exists() and self._node_key.is_symlink():
             return False
@@ -108,7 +108,7 @@ class Vault:
         self._key = key
         return True
 
-    def _in_clear(self, sealer: Sealer) -> bool:
+    def _store_unencrypted(self, sealer: Sealer) -> bool:
         if not self._locked.exists() and not self._node_key.is_symlink():
             return False
         nodeconfig.keep_node_key(self._node_key)

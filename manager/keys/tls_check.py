@@ -14,7 +14,7 @@ from pyswarm.transport import pki
 
 _NO_CHECK_TIME = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME. The caller has already checked validity with its own clock."""
-_TURNS = 10
+_MAX_STEPS = 10
 """The maximum number of handshake steps to simulate, which is more than any real handshake needs."""
 
 
@@ -29,13 +29,13 @@ def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = 
 
 def check_signed(pair: pki.KeyPair, trust: bytes | str) -> None:
     """Raise Invalid unless a peer that trusts these roots accepts a manager with this certificate."""
-    if reason := refusal(pair, trust, flags=_NO_CHECK_TIME):
+    if reason := handshake_error(pair, trust, flags=_NO_CHECK_TIME):
         raise Invalid(
             f"the CA cannot be used: a test certificate that it signed is refused in a TLS handshake: {reason}"
         )
 
 
-def refusal(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
+def handshake_error(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
     """Return why a handshake between two managers with this certificate and these roots fails, or "" if it succeeds."""
     with tempfile.TemporaryDirectory(prefix="pyswarm-") as directory:
         cert, key = Path(directory, "cert"), Path(directory, "key")
@@ -63,7 +63,7 @@ def _handshake(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
         client.wrap_bio(to_client, to_server, server_hostname=pki.MANAGER_NAME),
         server.wrap_bio(to_server, to_client, server_side=True),
     ]
-    for _ in range(_TURNS):
+    for _ in range(_MAX_STEPS):
         for end in list(ends):
             try:
                 end.do_handshake()

@@ -39,20 +39,20 @@ NO_CERTIFICATE: Mapping[str, Any] = {"certificate_serial": "", "certificates": (
 their types differ."""
 
 
-def issued(node: Node, who: pki.Identity, now: float) -> Node:
+def issued(node: Node, identity: pki.Identity, now: float) -> Node:
     """Return the node's record with this newly issued certificate."""
-    good = [c for c in node.certificates if c.until > now and c.serial != who.serial]
-    given = IssuedCertificate(serial=who.serial, until=who.not_after)
-    return replace(node, certificate_serial=who.serial, certificates=(*good, given))
+    unexpired = [c for c in node.certificates if c.until > now and c.serial != identity.serial]
+    given = IssuedCertificate(serial=identity.serial, until=identity.not_after)
+    return replace(node, certificate_serial=identity.serial, certificates=(*unexpired, given))
 
 
 def revoked(cluster: Cluster, node: Node, now: float) -> Cluster:
     """Return the cluster record with all certificates of a demoted or removed node revoked, dropping expired
     entries."""
-    going = {c.serial: c.until for c in node.certificates if c.until > now}
+    revoking = {c.serial: c.until for c in node.certificates if c.until > now}
     if node.certificate_serial:
-        life = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)
-        going.setdefault(node.certificate_serial, now + life)
-    kept = [r for r in cluster.root_ca.revoked if r.until > now and r.serial not in going]
-    kept += [Revoked(serial=serial, until=until) for serial, until in going.items()]
+        lifetime = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)
+        revoking.setdefault(node.certificate_serial, now + lifetime)
+    kept = [r for r in cluster.root_ca.revoked if r.until > now and r.serial not in revoking]
+    kept += [Revoked(serial=serial, until=until) for serial, until in revoking.items()]
     return replace(cluster, root_ca=replace(cluster.root_ca, revoked=tuple(kept)))

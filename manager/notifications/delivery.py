@@ -23,7 +23,7 @@ from pyswarm.status.domains import utc
 log = logging.getLogger(__name__)
 
 TIMEOUT = 60.0
-FIRST_RETRY, LONGEST_RETRY = 5.0, 300.0
+FIRST_RETRY_DELAY, MAX_RETRY_DELAY = 5.0, 300.0
 """Seconds before a failed message is sent again. The wait doubles with each failure."""
 EXPIRY = 24 * 3600.0
 """Seconds after which a message that keeps failing is dropped, so that it cannot hold up the others."""
@@ -80,7 +80,7 @@ class Delivery:
                     for key in [key for key, task in running.items() if task.done() or key not in busy]:
                         running.pop(key).cancel()
                     for key in busy - running.keys():
-                        running[key] = group.create_task(self._empty(key[0]))
+                        running[key] = group.create_task(self._drain(key[0]))
                         running[key].add_done_callback(lambda _: self._changed.set())
                     await self._changed.wait()
         finally:
@@ -91,9 +91,9 @@ class Delivery:
         if any(isinstance(change.obj, Channel) for change in changes):
             self._changed.set()
 
-    async def _empty(self, name: str) -> None:
+    async def _drain(self, name: str) -> None:
         """Send the channel's messages in order, until none is left."""
-        pause = FIRST_RETRY
+        pause = FIRST_RETRY_DELAY
         while (
             channel := await self.controller.read(lambda view: view.get(Channel, name))
         ) and channel.outbox:
@@ -101,9 +101,9 @@ class Delivery:
             error = await self._attempt(channel, notice)
             if error and error != channel.error:
                 log.warning("cannot deliver to notification channel %s: %s", name, error)
-            await self._store(partial(_attempted, name, notice, error))
+            await self._store(partial(_record_attempt, name, notice, error))
             await asyncio.sleep(pause if error else 0)
-            pause = min(2 * pause, LONGEST_RETRY) if error else FIRST_RETRY
+            pause = min(2 * pause, MAX_RETRY_DELAY) if error else FIRST_RETRY_DELAY
 
     async def _attempt(self, channel: Channel, notice: Notice) -> str:
         """Send one message. Returns the error, or "" on success."""
@@ -120,10 +120,10 @@ class Delivery:
         while True:
             with suppress(Unavailable, Conflict):
                 return await self.controller.submit(mutation)
-            await asyncio.sleep(FIRST_RETRY)
+            await asyncio.sleep(FIRST_RETRY_DELAY)
 
 
-def _attempted(name: str, notice: Notice, error: str, tx: Transaction) -> None:
+def _record_attempt(name: str, notice: Notice, error: str, tx: Transaction) -> None:
     if (channel := tx.view.get(Channel, name)) is None:
         return
     rest = tuple(each for each in channel.outbox if each.id != notice.id)

@@ -24,11 +24,11 @@ def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice
     )
     for revision in sorted(due, key=lambda each: each.finished_at):
         history = view.revisions(revision.stack)
-        back = next((each for each in history if each.number == revision.rolled_back_by), None)
-        if back is None or not in_progress(back):
+        rollback = next((each for each in history if each.number == revision.rolled_back_by), None)
+        if rollback is None or not in_progress(rollback):
             yield (
                 revision,
-                _succeeded(revision) if revision.state == "succeeded" else _failed(view, revision, back),
+                _succeeded(revision) if revision.state == "succeeded" else _failed(view, revision, rollback),
             )
 
 
@@ -49,12 +49,12 @@ def _succeeded(revision: StackRevision) -> Notice:
     )
 
 
-def _failed(view: View, revision: StackRevision, back: StackRevision | None) -> Notice:
+def _failed(view: View, revision: StackRevision, rollback: StackRevision | None) -> Notice:
     service = revision.reason.argument("service") if revision.reason is not None else ""
     lines = (
         _summary(revision),
         f"Cause: {revision.reason}",
-        _aftermath(view, revision, back),
+        _rollback_note(view, revision, rollback),
         advice(revision.reason, name=service),
         log_excerpt(revision.output),
     )
@@ -66,13 +66,13 @@ def _failed(view: View, revision: StackRevision, back: StackRevision | None) -> 
     )
 
 
-def _aftermath(view: View, revision: StackRevision, back: StackRevision | None) -> str:
+def _rollback_note(view: View, revision: StackRevision, rollback: StackRevision | None) -> str:
     if not revision.applied_at:
         return "No service was changed."
-    if back is not None and back.state == "failed":
-        return f"The rollback to revision {back.restores} failed too: {back.reason}"
-    if back is not None:
-        return f"The stack was rolled back to revision {back.restores}."
+    if rollback is not None and rollback.state == "failed":
+        return f"The rollback to revision {rollback.restores} failed too: {rollback.reason}"
+    if rollback is not None:
+        return f"The stack was rolled back to revision {rollback.restores}."
     if revision.rollback_refusal is not None:
         return f"It was not rolled back: {revision.rollback_refusal}"
     target = rollback_target(view.revisions(revision.stack))

@@ -30,7 +30,7 @@ from pyswarm.status.tasks import WENT_WRONG, running
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
 
-CRASHES = 3
+CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
 _CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
 """The node health checks whose mere warnings are reported too, each with its notification topic."""
@@ -43,7 +43,7 @@ class Problem:
     """Identifies the problem for as long as it lasts."""
     notice: Notice | None = None
     """None if the state is unclear: it neither opens an incident nor resolves an open one."""
-    log_of: str = ""
+    log_task_id: str = ""
     """The id of a task whose last log lines belong in the message."""
 
 
@@ -52,11 +52,11 @@ def find(view: View, reports: Mapping[str, ProxyReport], now: float) -> dict[str
     known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
     cluster = Cluster(known=known, tasks=(), now=now, volumes=list(view.volumes()))
     found = (
-        *(problem for node in view.nodes() for problem in _of_node(view, node, cluster)),
-        *(problem for service in view.services() for problem in _of_service(view, service, cluster)),
-        *_of_volumes(cluster),
-        *_of_domains(view, reports, cluster),
-        *_of_updates(view),
+        *(problem for node in view.nodes() for problem in _node_problems(view, node, cluster)),
+        *(problem for service in view.services() for problem in _service_problems(view, service, cluster)),
+        *_volume_problems(cluster),
+        *_domain_problems(view, reports, cluster),
+        *_update_problems(view),
     )
     return {problem.key: problem for problem in found}
 
@@ -65,7 +65,7 @@ def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice
     return Notice(topic=topic, stack=stack, title=title, body="\n".join((*answer.said, *answer.todo)))
 
 
-def _of_node(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
+def _node_problems(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
     name, ready = node.description.hostname, node.status.state == NodeState.READY
     manager_lost = node.manager_status is not None and node.manager_status.reachability == "unreachable"
     if node.status.state == NodeState.UNKNOWN:  # it has not yet connected to a new leader
@@ -85,26 +85,28 @@ def _of_node(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
         yield Problem(f"node/{node.id}/{check}", notice if ready else None)
 
 
-def _of_service(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
+def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
     tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
-    looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
-    one_off = service.spec.standalone or ONE_OFF_LABEL in service.spec.labels  # its user sees how it ends
-    suspect = looping or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
+    crash_looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
+    one_off = (
+        service.spec.standalone or ONE_OFF_LABEL in service.spec.labels
+    )  # its user sees the failure directly
+    suspect = crash_looping or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
     if not suspect or service.pending_delete or service.spec.stopped:
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)
     answer = diagnosis.judged(service, tasks, progress, cluster)
-    if answer.well and not looping:
+    if answer.well and not crash_looping:
         return
     given_up = answer.health.level == "unhealthy" and not any(map(_wanted, tasks))
-    failing = looping or given_up or service.spec.cron is not None
+    failing = crash_looping or given_up or service.spec.cron is not None
     if not failing or answer.well or _blamed_on_deploy(view, service, answer.health.since):
         yield Problem(key)
         return
-    what = "keeps crashing" if looping else "has failed"
+    state = "keeps crashing" if crash_looping else "has failed"
     stack = service.spec.labels.get(STACK_LABEL, "")
     yield Problem(
-        key, _notice("service", f"Service {service.spec.name} {what}", answer, stack), answer.log_of
+        key, _notice("service", f"Service {service.spec.name} {state}", answer, stack), answer.log_task_id
     )
 
 
@@ -114,7 +116,7 @@ def _wanted(task: Task) -> bool:
 
 def _in_crash_loop(task: Task, now: float) -> bool:
     stable = running(task) and now - task.status.running_since >= STABLE
-    return task.backoff >= CRASHES and _wanted(task) and not stable
+    return task.backoff >= CRASH_LOOP_THRESHOLD and _wanted(task) and not stable
 
 
 def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
@@ -126,7 +128,7 @@ def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
     return in_progress(last) or (last.state == "failed" and since <= last.finished_at)
 
 
-def _of_volumes(cluster: Cluster) -> Iterator[Problem]:
+def _volume_problems(cluster: Cluster) -> Iterator[Problem]:
     for volume in cluster.volumes:
         failed = failures(volume)
         for kind in {*failed, *late(volume, cluster.now)}:
@@ -138,7 +140,7 @@ def _of_volumes(cluster: Cluster) -> Iterator[Problem]:
             )
 
 
-def _of_domains(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:
+def _domain_problems(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:
     found = certificates.domains(view, reports, cluster.now, lambda service: True)
     for each in found:
         expiring = any(why.code in _EXPIRY for why in each.reasons)
@@ -155,7 +157,7 @@ def _of_domains(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster
             yield Problem(f"certificate/{each.host}")
 
 
-def _of_updates(view: View) -> Iterator[Problem]:
+def _update_problems(view: View) -> Iterator[Problem]:
     for source in view.all(GitSource):
         if source.trouble and source.settings.follow and not source.paused:
             title = f"Stack {source.id} cannot follow its repository"

@@ -28,7 +28,7 @@ PERIOD = 5.0
 """Seconds between scans for problems. No scan runs while the cluster has no notification channel."""
 OPEN_AFTER, RESOLVE_AFTER = 15.0, 30.0
 """The seconds for which a problem must last to be reported, and must be gone to be resolved."""
-AT_ONCE = 20
+BATCH_SIZE = 20
 """The most revisions that are reported in one transaction."""
 
 
@@ -53,8 +53,8 @@ class Watcher:
             while True:
                 self._changed.clear()
                 if await self.controller.read(lambda view: any(view.all(Channel))):
-                    await self._look()
-                    await asyncio.sleep(PERIOD / 10)  # a burst of deploys must not cause a search each
+                    await self._scan()
+                    await asyncio.sleep(PERIOD / 10)  # a burst of deploys then causes only one scan
                     await within(PERIOD, self._changed.wait())
                 else:
                     self._seen, self._gone = {}, {}
@@ -67,7 +67,7 @@ class Watcher:
         if any(isinstance(change.obj, (StackRevision, Channel)) for change in changes):
             self._changed.set()
 
-    async def _look(self) -> None:
+    async def _scan(self) -> None:
         try:
             if await self.controller.read(lambda view: any(deploys.unreported(view, _first_added(view)))):
                 await self.controller.submit(_report_deploys)
@@ -98,7 +98,11 @@ class Watcher:
                 and now - since >= OPEN_AFTER
                 and await self.controller.read(partial(_not_notified, id, notice))
             ):
-                excerpt = deploys.log_excerpt(await self.last_lines(problem.log_of)) if problem.log_of else ""
+                excerpt = (
+                    deploys.log_excerpt(await self.last_lines(problem.log_task_id))
+                    if problem.log_task_id
+                    else ""
+                )
                 notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
                 await self.controller.submit(partial(_open, id, notice, now - since))
         for id, since in self._gone.items():
@@ -115,7 +119,7 @@ def _first_added(view: View) -> float:
 
 
 def _report_deploys(tx: Transaction) -> None:
-    for revision, notice in list(deploys.unreported(tx.view, _first_added(tx.view)))[:AT_ONCE]:
+    for revision, notice in list(deploys.unreported(tx.view, _first_added(tx.view)))[:BATCH_SIZE]:
         outbox.post(
             tx, notice, (each for each in tx.view.all(Channel) if each.added_at <= revision.finished_at)
         )
@@ -128,9 +132,9 @@ def _not_notified(id: str, notice: Notice, view: View) -> list[Channel]:
     return [each for each in view.all(Channel) if each.id not in notified and outbox.wants(each, notice)]
 
 
-def _open(id: str, notice: Notice, lasted: float, tx: Transaction) -> None:
+def _open(id: str, notice: Notice, duration: float, tx: Transaction) -> None:
     incident = tx.view.get(Incident, id) or Incident(
-        id=id, notice=replace(notice, body="", at=tx.now - lasted)
+        id=id, notice=replace(notice, body="", at=tx.now - duration)
     )
     channels = _not_notified(id, notice, tx.view)
     outbox.post(tx, notice, channels)
@@ -141,9 +145,12 @@ def _resolve(id: str, gone_for: float, tx: Transaction) -> None:
     if (incident := tx.view.get(Incident, id)) is None:
         return
     opened = incident.notice
-    lasted = human.duration(max(0.0, tx.now - gone_for - opened.at)).lower()
+    duration = human.duration(max(0.0, tx.now - gone_for - opened.at)).lower()
     notice = replace(
-        opened, level="success", title=f"Resolved: {opened.title}", body=f"The problem ended after {lasted}."
+        opened,
+        level="success",
+        title=f"Resolved: {opened.title}",
+        body=f"The problem ended after {duration}.",
     )
     outbox.post(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
     tx.delete(incident)

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from manager.certificates.reconciler import CertificateReconciler
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
-from manager.orchestrator.canary import CanaryJudge
+from manager.orchestrator.canary import CanaryReconciler
 from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
@@ -45,7 +45,7 @@ def reconcilers(
         ConstraintEnforcer(),
         IdleVolumeDrain(),
         Autoscaler(use if use is not None else {}),
-        CanaryJudge(proxies if proxies is not None else {}),
+        CanaryReconciler(proxies if proxies is not None else {}),
         ServiceOrchestrator(),
         CronOrchestrator(),
         Rebalancer(),

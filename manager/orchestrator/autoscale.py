@@ -74,7 +74,7 @@ def _between(before: ContainerStats, stats: ContainerStats) -> TaskUse:
     return TaskUse(at=stats.timestamp, nano_cpus=rate("cpu_nanos"), memory=stats.memory, metrics=metrics)
 
 
-STALE = 4 * PERIOD
+STALE_AFTER = 4 * PERIOD
 """Seconds after which a task's metrics count as missing."""
 
 
@@ -122,17 +122,17 @@ class Autoscaler:
         ]
         if not ratios:
             return service.autoscale_status
-        now_has = service.replicas
+        replicas = service.replicas
         ratio = max(ratios)
-        raw = now_has if abs(ratio - 1.0) <= TOLERANCE else math.ceil(round(ratio * len(tasks), 6))
-        recommended = max(spec.min, min(spec.max, raw, max(2 * now_has, now_has + STEP)))
+        raw = replicas if abs(ratio - 1.0) <= TOLERANCE else math.ceil(round(ratio * len(tasks), 6))
+        recommended = max(spec.min, min(spec.max, raw, max(2 * replicas, replicas + STEP)))
         status = _remember(status, recommended, now, spec.cooldown)
-        desired = recommended if recommended >= now_has else min(now_has, max(status.replicas))
+        desired = recommended if recommended >= replicas else min(replicas, max(status.replicas))
         return replace(status, desired=desired)
 
     def _fresh(self, task: Task, now: float) -> TaskUse | None:
         use = self._use.get(task.id)
-        return use if use is not None and now - use.at <= STALE else None
+        return use if use is not None and now - use.at <= STALE_AFTER else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,8 +147,8 @@ class _Target:
             return use.nano_cpus / self.value
         if self.kind == "memory":
             return use.memory / self.value
-        figure = use.metrics.get(self.kind.removeprefix("metric:"))
-        return None if figure is None else figure / self.value
+        value = use.metrics.get(self.kind.removeprefix("metric:"))
+        return None if value is None else value / self.value
 
 
 def _targets(service: Service, spec: Autoscale) -> list[_Target]:
@@ -165,16 +165,16 @@ def _targets(service: Service, spec: Autoscale) -> list[_Target]:
     return targets
 
 
-def _ratio(figures: list[float | None]) -> float | None:
+def _ratio(ratios: list[float | None]) -> float | None:
     """Return the average ratio of usage to target, or None if no task has metrics."""
-    known = [figure for figure in figures if figure is not None]
+    known = [value for value in ratios if value is not None]
     if not known:
         return None
     mean = sum(known) / len(known)
-    missing = len(figures) - len(known)
+    missing = len(ratios) - len(known)
     if not missing:
         return mean
-    filled = (sum(known) + missing * (0.0 if mean > 1.0 else 1.0)) / len(figures)
+    filled = (sum(known) + missing * (0.0 if mean > 1.0 else 1.0)) / len(ratios)
     # Substituting for missing metrics may dampen the result, but never reverse its direction.
     return max(1.0, filled) if mean > 1.0 else min(1.0, filled)
 

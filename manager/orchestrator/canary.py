@@ -25,7 +25,7 @@ CHECK_PERIOD = 2.0
 """Seconds between checks of the counters, which is how often agents report them."""
 REPORT_WAIT = 30.0
 """Seconds by which the phase is extended while a proxy has not reported, as after a change of leader."""
-LEAST_ERRORS = 5
+MIN_ERRORS = 5
 """The fewest errors that can roll a canary back before its duration is over."""
 _SIGMAS = 3.0
 
@@ -41,13 +41,13 @@ def promoted(service: Service, now: float, untested: Reason | None = None) -> Se
 
 def clearly_above(errors: int, requests: int, limit: float) -> bool:
     """Return whether the errors exceed the rate `limit` by more than chance explains: three standard deviations."""
-    return errors >= LEAST_ERRORS and errors > requests * limit + _SIGMAS * math.sqrt(
+    return errors >= MIN_ERRORS and errors > requests * limit + _SIGMAS * math.sqrt(
         requests * limit * (1 - limit)
     )
 
 
 @dataclass
-class CanaryJudge:
+class CanaryReconciler:
     reports: Mapping[str, ProxyReport]
     """The latest report of each node's proxy, which the caller keeps current."""
 
@@ -86,12 +86,12 @@ class CanaryJudge:
             return None
         requests, errors = self._counts({task.id for task in new})
         end = min(map(running_since, new)) + settings.duration
-        over = now >= (end if self._all_reported(view) else end + REPORT_WAIT)
+        expired = now >= (end if self._all_reported(view) else end + REPORT_WAIT)
         limit = settings.max_error_rate
-        if clearly_above(errors, requests, limit) or (over and errors > requests * limit):
+        if clearly_above(errors, requests, limit) or (expired and errors > requests * limit):
             cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
             return rolled_back(service, cause, now)
-        if not over:
+        if not expired:
             return None
         return promoted(service, now, None if requests else reason(Code.CANARY_NO_REQUESTS))
 

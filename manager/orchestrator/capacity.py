@@ -24,14 +24,14 @@ class CapacityCheck:
 
     def __init__(self, context: ServiceContext) -> None:
         self._context = context
-        self._elsewhere: dict[Request, Reason | None] = {}
+        self._search_cache: dict[Request, Reason | None] = {}
 
-    def without(self, slot: Slot) -> Reason | None:
+    def reason_after_stop(self, slot: Slot) -> Reason | None:
         """Return why no node could run a replacement task for this slot (replica), even after the slot's current tasks
         have stopped. Returns None if some node could."""
-        return None if self.in_place(slot) else self.beside(slot)
+        return None if self.fits_in_place(slot) else self.reason_while_running(slot)
 
-    def in_place(self, slot: Slot) -> bool:
+    def fits_in_place(self, slot: Slot) -> bool:
         """Return whether a replacement task for this slot (replica) would fit on the node of the current task, once the
         current task has stopped."""
         request = self._request(slot)
@@ -42,7 +42,7 @@ class CapacityCheck:
                 return True
         return False
 
-    def beside(self, slot: Slot) -> Reason | None:
+    def reason_while_running(self, slot: Slot) -> Reason | None:
         """Return why no node can run a replacement task for this slot (replica) while the current task is still
         running. Returns None if some node can."""
         request = self._request(slot)
@@ -50,9 +50,9 @@ class CapacityCheck:
             node = self._context.view.get(Node, slot.node_id)
             refusal = self._reason(request, node, ()) if node is not None else reason(Code.NODE_GONE)
             return refusal and no_suitable_node({refusal: 1})
-        if request not in self._elsewhere:
-            self._elsewhere[request] = self._search(request)
-        return self._elsewhere[request]
+        if request not in self._search_cache:
+            self._search_cache[request] = self._search(request)
+        return self._search_cache[request]
 
     def _search(self, request: Request) -> Reason | None:
         reasons: Counter[Reason] = Counter()
@@ -66,9 +66,9 @@ class CapacityCheck:
     def _request(self, slot: Slot) -> Request:
         """Return the scheduler's placement request for the task that would replace this slot's current task."""
         task = blank_task(self._context.view, self._context.service, slot=slot.number, node_id=slot.node_id)
-        networks = tuple(NetworkAttachment(network_id=wish.target) for wish in task.spec.networks)
+        networks = tuple(NetworkAttachment(network_id=attachment.target) for attachment in task.spec.networks)
         return request_of(replace(task, networks=networks), self._context.view)
 
     def _reason(self, request: Request, node: Node, gone: Collection[str]) -> Reason | None:
-        staying = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
-        return reason_against(request, node, Usage.of(staying))
+        remaining = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
+        return reason_against(request, node, Usage.of(remaining))

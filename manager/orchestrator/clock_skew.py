@@ -18,14 +18,14 @@ from dataclasses import replace
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Object, Service, Task, Volume
 
-SETTLED = 600.0
+STABLE_AFTER = 600.0
 """Seconds after which the clock is assumed to be correct."""
 _KEY: Key = ("clock", "")
-_Move = Callable[[float], float]
+_Shift = Callable[[float], float]
 
 
 class ClockSkewReconciler:
-    """Moves stored times that lie in the future back to the present."""
+    """Moves stored timestamps that lie in the future back to the current time."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         return ()
@@ -35,23 +35,25 @@ class ClockSkewReconciler:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        ahead = [obj for obj in view.objects() if obj.meta.updated_at > now and not isinstance(obj, Cluster)]
-        if ahead:
-            too_far = max(obj.meta.updated_at for obj in ahead) - now
-            for obj in ahead:
-                plan.put(moved(obj, lambda time: time - too_far if time > now else time))
-        _let_jobs_run(view, {obj.id for obj in ahead}, plan, now)
+        in_future = [
+            obj for obj in view.objects() if obj.meta.updated_at > now and not isinstance(obj, Cluster)
+        ]
+        if in_future:
+            skew = max(obj.meta.updated_at for obj in in_future) - now
+            for obj in in_future:
+                plan.put(shifted(obj, lambda time: time - skew if time > now else time))
+        _let_jobs_run(view, {obj.id for obj in in_future}, plan, now)
         return plan
 
 
 def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) -> None:
     """Reset cron jobs' last-run times that lie in the future to now, so that the jobs run again. This is done only once
-    the clock has been stable for `SETTLED` seconds."""
+    the clock has been stable for `STABLE_AFTER` seconds."""
     for service in view.services():
         job = service.job_status
         if job is None or max(job.last_execution, job.scheduled_since) <= now:
             continue
-        settled = (now if service.id in changed else service.meta.updated_at) + SETTLED
+        settled = (now if service.id in changed else service.meta.updated_at) + STABLE_AFTER
         if settled <= now:
             job = replace(
                 job,
@@ -63,67 +65,67 @@ def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) 
             plan.wake_at(_KEY, settled)
 
 
-def moved(obj: Object, back: _Move) -> Object:
-    """Return the object with each of its timestamps corrected by the function `back`."""
-    obj = replace(obj, meta=replace(obj.meta, created_at=back(obj.meta.created_at)))
+def shifted(obj: Object, shift: _Shift) -> Object:
+    """Return the object with each of its timestamps corrected by the function `shift`."""
+    obj = replace(obj, meta=replace(obj.meta, created_at=shift(obj.meta.created_at)))
     match obj:
         case Node():
-            return replace(obj, status=replace(obj.status, since=back(obj.status.since)))
+            return replace(obj, status=replace(obj.status, since=shift(obj.status.since)))
         case Service():
-            return _service(obj, back)
+            return _service(obj, shift)
         case Task():
-            return _task(obj, back)
+            return _task(obj, shift)
         case Volume():
-            return _volume(obj, back)
+            return _volume(obj, shift)
         case _:
             return obj
 
 
-def _service(service: Service, back: _Move) -> Service:
+def _service(service: Service, shift: _Shift) -> Service:
     update, scale = service.update_status, service.autoscale_status
     if update is not None:
         update = replace(
             update,
-            started_at=back(update.started_at),
-            completed_at=back(update.completed_at),
-            progressed_at=back(update.progressed_at),
-            next_at=back(update.next_at),
+            started_at=shift(update.started_at),
+            completed_at=shift(update.completed_at),
+            progressed_at=shift(update.progressed_at),
+            next_at=shift(update.next_at),
         )
     if scale is not None:
-        scale = replace(scale, at=tuple(map(back, scale.at)))
+        scale = replace(scale, at=tuple(map(shift, scale.at)))
     return replace(service, update_status=update, autoscale_status=scale)
 
 
-def _task(task: Task, back: _Move) -> Task:
-    """Return the task with its timestamps corrected by the function `back`. Its remaining restart delay stays the same
+def _task(task: Task, shift: _Shift) -> Task:
+    """Return the task with its timestamps corrected by the function `shift`. Its remaining restart delay stays the same
     as when the task was written."""
     status = replace(
         task.status,
-        timestamp=back(task.status.timestamp),
-        started_at=back(task.status.started_at),
-        finished_at=back(task.status.finished_at),
-        running_since=back(task.status.running_since),
+        timestamp=shift(task.status.timestamp),
+        started_at=shift(task.status.started_at),
+        finished_at=shift(task.status.finished_at),
+        running_since=shift(task.status.running_since),
     )
     return replace(
         task,
         status=status,
-        failing_since=back(task.failing_since),
-        not_before=back(task.not_before),
-        window_start=back(task.window_start),
+        failing_since=shift(task.failing_since),
+        not_before=shift(task.not_before),
+        window_start=shift(task.window_start),
     )
 
 
-def _volume(volume: Volume, back: _Move) -> Volume:
+def _volume(volume: Volume, shift: _Shift) -> Volume:
     backups = replace(
         volume.backups,
-        at=back(volume.backups.at),
-        asked=back(volume.backups.asked),
-        tried=back(volume.backups.tried),
+        at=shift(volume.backups.at),
+        asked=shift(volume.backups.asked),
+        tried=shift(volume.backups.tried),
     )
     return replace(
         volume,
-        move=replace(volume.move, since=back(volume.move.since)) if volume.move is not None else None,
-        copies=tuple(replace(copy, at=back(copy.at)) for copy in volume.copies),
-        started_from=back(volume.started_from),
+        move=replace(volume.move, since=shift(volume.move.since)) if volume.move is not None else None,
+        copies=tuple(replace(copy, at=shift(copy.at)) for copy in volume.copies),
+        started_from=shift(volume.started_from),
         backups=backups,
     )

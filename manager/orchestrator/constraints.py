@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from manager.orchestrator.drain import moved_first
-from manager.orchestrator.volume_migration import taken_along
+from manager.orchestrator.drain import start_replacements
+from manager.orchestrator.volume_migration import move_with_tasks
 from manager.scheduler.filters import same_for_placement
 from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
@@ -56,10 +56,10 @@ class ConstraintEnforcer:
                 for id in _nodes_affected_by(view, before, after if isinstance(after, Volume) else None)
             ]
         if isinstance(after, Volume) and after.node_id:
-            return [("node", id) for id in _readers_before(view, after)]
+            return [("node", id) for id in _earlier_reader_nodes(view, after)]
         if isinstance(before, Task) and live(before) and not _live(after):
             return [("node", t.node_id) for t in view.tasks_of_slot(before) if _on_drained_node(view, t)]
-        if isinstance(after, Task) and _newly_there(before, after):
+        if isinstance(after, Task) and _newly_assigned(before, after):
             node = view.get(Node, after.node_id)
             if node is None or node.status.state == NodeState.DOWN or node.empties:
                 return (("node", after.node_id),)
@@ -78,15 +78,17 @@ class ConstraintEnforcer:
             if node is None:
                 _orphan(plan, tasks, now, Code.NODE_REMOVED)
             elif node.status.state == NodeState.DOWN:
-                _leave_down_node(plan, key, node, tasks, now)
+                _evict_from_down_node(plan, key, node, tasks, now)
             elif node.empties:
                 if node.status.state == NodeState.READY:  # drained, and not shutting down
                     exempt = [t for t in tasks if not standalone.follows_availability(t)]
                     _shut_down(plan, misplaced(view, node, exempt, now))
                     tasks = [t for t in tasks if standalone.follows_availability(t)]
-                staying = moved_first(plan, view, key, node, tasks, now)
-                staying |= taken_along(plan, view, node, [t for t in tasks if t.id not in staying], now)
-                _shut_down(plan, (t for t in tasks if live(t) and t.id not in staying))
+                kept_running = start_replacements(plan, view, key, node, tasks, now)
+                kept_running |= move_with_tasks(
+                    plan, view, node, [t for t in tasks if t.id not in kept_running], now
+                )
+                _shut_down(plan, (t for t in tasks if live(t) and t.id not in kept_running))
             else:
                 _shut_down(plan, misplaced(view, node, tasks, now))
         return plan
@@ -113,7 +115,7 @@ def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list
     )
 
 
-def _readers_before(view: View, volume: Volume) -> list[str]:
+def _earlier_reader_nodes(view: View, volume: Volume) -> list[str]:
     """Return the ids of the other nodes whose tasks had mounted the volume before it got a home node. A volume gets its
     home node when the first task that writes to it is placed."""
     tasks = (t for s in view.services_with_volume(volume.spec.name) for t in view.tasks_of_service(s.id))
@@ -131,7 +133,7 @@ def _on_drained_node(view: View, task: Task) -> bool:
     return node is not None and node.empties
 
 
-def _newly_there(before: object, after: Task) -> bool:
+def _newly_assigned(before: object, after: Task) -> bool:
     if not after.node_id or not live(after):
         return False
     return not isinstance(before, Task) or before.node_id != after.node_id
@@ -158,7 +160,7 @@ def _orphan(plan: Plan, tasks: Iterable[Task], now: float, why: Code) -> None:
         )
 
 
-def _leave_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], now: float) -> None:
+def _evict_from_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], now: float) -> None:
     held = [task for task in tasks if alive(task.status.state)]
     if not held:
         return

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.scheduler.volume_affinity import one_at_a_time
+from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import update_config
@@ -23,41 +23,43 @@ CHECK_PERIOD = 1.0
 """Seconds between checks on replacement tasks that are starting."""
 
 
-def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
+def start_replacements(
+    plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float
+) -> set[str]:
     """Start replacements for those tasks of a drained node that can move without downtime (start-first). Returns the
     ids of the old tasks, which keep running for now."""
-    staying: set[str] = set()
+    kept_running: set[str] = set()
     for task in sorted(tasks, key=age_order):
         service = view.get(Service, task.service_id)
-        if service is None or not running(task) or not live(task) or not _overlaps(view, service):
+        if service is None or not running(task) or not live(task) or not _allows_overlap(view, service):
             continue
         slot = group(view.tasks_in_slot(slot_key(task)))[slot_key(task)]
         if _may_stay(slot, task, node, now):
-            staying.add(task.id)
-            if not _heirs(slot, task, node):
+            kept_running.add(task.id)
+            if not _successors(slot, task, node):
                 _create_successor(plan, view, service, _as_drained(slot, node), now)
-    if staying:
+    if kept_running:
         plan.wake_at(key, now + CHECK_PERIOD)
-    return staying
+    return kept_running
 
 
-def _overlaps(view: View, service: Service) -> bool:
+def _allows_overlap(view: View, service: Service) -> bool:
     """Return whether the service allows a task and its replacement to run at the same time (update order
     `start-first`)."""
     return (
         service.spec.mode.kind == "replicated"
         and update_config(service.spec.update).order == "start-first"
-        and not one_at_a_time(view, service)
+        and not exclusive_volume(view, service)
         and not service.pending_delete
     )
 
 
-def _heirs(slot: Slot, task: Task, node: Node) -> list[Task]:
+def _successors(slot: Slot, task: Task, node: Node) -> list[Task]:
     return [t for t in slot.live if t.id != task.id and t.node_id != node.id]
 
 
 def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
-    successors = _heirs(slot, task, node)
+    successors = _successors(slot, task, node)
     if successors:
         return any(_still_starting(successor, now) for successor in successors)
     failed = (t for t in slot.tasks if t.rollout == "moving" and t.status.state in SELF_ENDED)

@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Container
 
 from manager.orchestrator import update
-from manager.orchestrator.slots import ServiceContext, Slot, end, fill, group, release, settle
+from manager.orchestrator.slots import ServiceContext, Slot, fill, group, release, settle, shut_down_exited
 from pyswarm.objects import Node, TaskState
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:
     slots = group(context.view.tasks_of_service(context.service.id))
-    slots.update((slot.key, slot) for slot in lacking(context, slots))
-    staying: list[Slot] = []
-    resting: list[Slot] = []
+    slots.update((slot.key, slot) for slot in missing_slots(context, slots))
+    active: list[Slot] = []
+    paused_slots: list[Slot] = []
     for slot in slots.values():
-        (staying if reconcile_node(context, slot) else resting).append(slot)
-    update.advance(context, staying, resting)
+        (active if reconcile_node(context, slot) else paused_slots).append(slot)
+    update.advance(context, active, paused_slots)
 
 
-def lacking(context: ServiceContext, slots: Container[str]) -> list[Slot]:
+def missing_slots(context: ServiceContext, slots: Container[str]) -> list[Slot]:
     """Return an empty slot for each node that should run a task of the global service but has no slot in `slots`
     yet."""
     every = ((node, Slot.empty(context.service, node_id=node.id)) for node in context.view.nodes())
@@ -38,7 +38,7 @@ def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
         context.shut_down(slot)
         return False
     if not takes_new_tasks(node, context.service):
-        end(context, slot)
+        shut_down_exited(context, slot)
         if any(task.status.state >= TaskState.ASSIGNED for task in slot.live):
             release(context, slot)  # a task that is already assigned may start once its predecessor is gone
         return False

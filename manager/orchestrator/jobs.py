@@ -11,16 +11,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 
-from manager.orchestrator.global_ import lacking
-from manager.orchestrator.jobs_state import busy, due, only_retrying, room
+from manager.orchestrator.global_ import missing_slots
+from manager.orchestrator.jobs_state import busy, due, free_slots, only_retrying
 from manager.orchestrator.slots import (
     ServiceContext,
     Slot,
     completed,
-    end,
     fill,
     group,
     settle,
+    shut_down_exited,
 )
 from pyswarm.objects import JobStatus, Node, Task, TaskState
 from pyswarm.status.tasks import is_global, iteration_of
@@ -43,7 +43,7 @@ def reconcile(context: ServiceContext) -> None:
             _run_iteration(context, iterations[iteration], new=False)
             continue
         for slot in group(_kept(context, iterations[iteration])).values():
-            end(context, slot)  # an earlier run is over, and its tasks get no successors
+            shut_down_exited(context, slot)  # an earlier run is over, and its tasks get no successors
             context.shut_down(slot)
     if due(context.service):
         _run_iteration(context, iterations.get(current, []), new=True)
@@ -116,12 +116,12 @@ def _replicated(context: ServiceContext, slots: dict[str, Slot], new: bool) -> N
         if slot.number > mode.total_completions and slot.live:
             context.remove(slot)
         elif completed(slot):
-            context.shut_down(slot)  # a lost node has returned with the slot completed
+            context.shut_down(slot)  # a lost node has returned and completed this slot
         else:
             settle(context, slot)
     if not new:
         return
-    free = room(context.service, (task for slot in slots.values() for task in slot.tasks), context.now)
+    free = free_slots(context.service, (task for slot in slots.values() for task in slot.tasks), context.now)
     numbered = (Slot.empty(context.service, number) for number in range(1, mode.total_completions + 1))
     for slot in islice((each for each in numbered if each.key not in slots), free):
         fill(context, slot)
@@ -136,5 +136,5 @@ def _global(context: ServiceContext, slots: dict[str, Slot], new: bool) -> None:
             context.shut_down(slot)
         elif takes_new_tasks(node, context.service):
             settle(context, slot)
-    for slot in lacking(context, slots) if new else ():
+    for slot in missing_slots(context, slots) if new else ():
         fill(context, slot)

@@ -45,15 +45,17 @@ def only_retrying(tasks: Iterable[Task]) -> bool:
     return all(task.backoff and task.desired_state == TaskState.READY for task in tasks if live(task))
 
 
-def room(service: Service, tasks: Iterable[Task], now: float, besides: Collection[str] = ()) -> int | None:
+def free_slots(
+    service: Service, tasks: Iterable[Task], now: float, exclude: Collection[str] = ()
+) -> int | None:
     """Return how many more slots (parallel tasks) may start under the job's `max_concurrent`, or None if there is no
     limit.
 
-    `tasks` are those of the current iteration. The slots with the keys in `besides` are not counted."""
+    `tasks` are those of the current iteration. The slots with the keys in `exclude` are not counted."""
     mode = service.spec.mode
     if mode.kind != "replicated-job" or not mode.max_concurrent:
         return None
-    counted = (t for t in tasks if t.desired_state != TaskState.REMOVE and slot_key(t) not in besides)
+    counted = (t for t in tasks if t.desired_state != TaskState.REMOVE and slot_key(t) not in exclude)
     taken = sum(busy(slot) or _delayed(service, slot, now) for slot in by_slot(counted))
     return max(0, mode.max_concurrent - taken)
 

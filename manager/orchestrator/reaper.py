@@ -53,7 +53,7 @@ class TaskReaper:
         gone: dict[str, None] = {}
         for kind, id in keys:
             if kind == "service":
-                _dismiss_service(view, id, plan, gone)
+                _remove_service(view, id, plan, gone)
                 _expire(view, id, plan, now)
         for kind, id in keys:
             if kind == "slot":
@@ -95,7 +95,7 @@ def _limit_changed(change: Changed) -> bool:
     )
 
 
-def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, None]) -> None:
+def _remove_service(view: View, service_id: str, plan: Plan, gone: dict[str, None]) -> None:
     """Mark a removed service's tasks for removal, delete those that have stopped, and finally delete the service."""
     service = view.get(Service, service_id)
     if service is not None and not service.pending_delete:
@@ -155,8 +155,8 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
         limit = 1  # a node keeps a standalone container's files only while one of its tasks is on record
     if limit < 0:
         return
-    past = sorted((t for t in history if t is not newest), key=lambda t: (ended_at(t), age_order(t)))
-    for task in past[: max(0, len(past) - limit)]:
+    older = sorted((t for t in history if t is not newest), key=lambda t: (ended_at(t), age_order(t)))
+    for task in older[: max(0, len(older) - limit)]:
         plan.delete(task)
 
 

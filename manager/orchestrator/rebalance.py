@@ -1,6 +1,6 @@
 """Gentle rebalancing: moves healthy tasks, a few at a time, to nodes that have joined or returned.
 
-It is off unless the service or the cluster sets `gentle`. A move is start-first: the slot gets a second task
+It is off unless the service or the cluster sets `is_gentle`. A move is start-first: the slot gets a second task
 (`rollout="moving"`), and the old one is stopped once that runs (see `slots.settle`). A service is rebalanced only while
 all its tasks run and no update is in progress. A task moves from the node that would lose one first when scaling down,
 to a node that has at least two fewer and room for it. A slot with its own volumes moves with them: they are copied
@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.orchestrator.volume_migration import begun, eligible_targets, taken_by
+from manager.orchestrator.volume_migration import eligible_targets, volumes_moving_with, with_new_move
 from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
@@ -27,7 +27,7 @@ from pyswarm.validation.constraints import takes_new_tasks
 KEY: Key = ("cluster", "rebalance")
 MOVES_PER_SERVICE = 1
 MOVES_PER_CLUSTER = 2
-QUIET = 10.0
+QUIET_PERIOD = 10.0
 """Seconds since the last change of a node's state before any task is moved."""
 MOVE_TIMEOUT = 300.0
 """Seconds after which an unfinished move is cancelled."""
@@ -44,7 +44,7 @@ class Rebalancer:
             changed = not (isinstance(before, Service) and isinstance(after, Service)) or (
                 before.spec != after.spec or before.update_status != after.update_status
             )
-            return (KEY,) if changed and after is not None and gentle(view, obj) else ()
+            return (KEY,) if changed and after is not None and is_gentle(view, obj) else ()
         if isinstance(obj, Task) and obj.rollout == "moving":
             return (KEY,)
         if isinstance(before, Cluster) and isinstance(after, Cluster):
@@ -56,28 +56,28 @@ class Rebalancer:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        services = sorted((s for s in view.services() if gentle(view, s)), key=lambda s: s.id)
+        services = sorted((s for s in view.services() if is_gentle(view, s)), key=lambda s: s.id)
         contexts = [_Balance(ServiceContext(view, service, now)) for service in services]
-        calm = max((n.status.since for n in view.nodes()), default=0.0) + QUIET
+        quiet_at = max((n.status.since for n in view.nodes()), default=0.0) + QUIET_PERIOD
         for balance in contexts:
-            balance.call_off_late_moves()
-        room = MOVES_PER_CLUSTER - sum(balance.under_way for balance in contexts)
-        if services and calm > now:
-            plan.wake_at(KEY, calm)
-            room = 0
+            balance.cancel_late_moves()
+        moves_left = MOVES_PER_CLUSTER - sum(balance.moves_in_progress for balance in contexts)
+        if services and quiet_at > now:
+            plan.wake_at(KEY, quiet_at)
+            moves_left = 0
         for balance in contexts:
-            if room > 0 and balance.under_way < MOVES_PER_SERVICE and balance.move_one():
-                room -= 1
+            if moves_left > 0 and balance.moves_in_progress < MOVES_PER_SERVICE and balance.move_one():
+                moves_left -= 1
         for balance in contexts:
             balance.context.write_to(plan)
             for volume in balance.leaving:
                 plan.put(volume)
             if balance.unsettled:
-                plan.wake_at(KEY, now + QUIET)
+                plan.wake_at(KEY, now + QUIET_PERIOD)
         return plan
 
 
-def gentle(view: View, service: Service) -> bool:
+def is_gentle(view: View, service: Service) -> bool:
     """Return whether the service's healthy tasks may be moved to other nodes to even out the load (`rebalance:
     gentle`)."""
     return (
@@ -89,7 +89,7 @@ def gentle(view: View, service: Service) -> bool:
 
 
 def _any_gentle(view: View) -> bool:
-    return any(gentle(view, service) for service in view.services())
+    return any(is_gentle(view, service) for service in view.services())
 
 
 class _Balance:
@@ -106,23 +106,23 @@ class _Balance:
             for task in slot.live
             if task.rollout == "moving" and not running(task)
         ]
-        self._copied = sum(
-            any(volume.move is not None for volume in taken_by(context.view, slot.live[0]))
+        self._volume_moves = sum(
+            any(volume.move is not None for volume in volumes_moving_with(context.view, slot.live[0]))
             for slot in self.slots
             if slot.live and context.service.spec.volumes_per_slot
         )
         """The number of slots whose volumes are being moved."""
         self.leaving: Sequence[Volume] = ()
         """The volumes whose move this plan starts."""
-        self.unsettled = bool(self.under_way)
+        self.unsettled = bool(self.moves_in_progress)
         """Whether the service should be checked again soon."""
 
     @property
-    def under_way(self) -> int:
+    def moves_in_progress(self) -> int:
         """The number of slots that are moving to another node."""
-        return len(self.moves) + self._copied
+        return len(self.moves) + self._volume_moves
 
-    def call_off_late_moves(self) -> None:
+    def cancel_late_moves(self) -> None:
         """Cancel moves that have taken too long, so that they do not block other moves."""
         late = [(s, t) for s, t in self.moves if t.meta.created_at + MOVE_TIMEOUT <= self.context.now]
         for slot, task in late:
@@ -142,8 +142,8 @@ class _Balance:
         slot, node = found
         self.unsettled = True
         if self.context.service.spec.volumes_per_slot:
-            volumes = taken_by(self.context.view, slot.live[0])
-            self.leaving = [begun(each, node.id, volumes[0].id, self.context.now) for each in volumes]
+            volumes = volumes_moving_with(self.context.view, slot.live[0])
+            self.leaving = [with_new_move(each, node.id, volumes[0].id, self.context.now) for each in volumes]
             return True
         self.context.put(slot, replace(create(self.context, slot, "moving"), node_id=node.id))
         release(self.context, slot)
@@ -167,7 +167,7 @@ class _Balance:
                     continue
                 if _fits(view, task, node):
                     return by_task[task.id], node
-                self.unsettled = True  # no event signals that room has become free
+                self.unsettled = True  # no event signals that capacity has become free
         return None
 
 
@@ -176,14 +176,14 @@ class _Spread:
 
     def __init__(self, view: View, service: Service, tasks: Sequence[Task]) -> None:
         self._preferences = [p.spread_descriptor for p in service.spec.task.placement.preferences]
-        self._in_branch: Counter[tuple[str, ...]] = Counter()
+        self._branch_counts: Counter[tuple[str, ...]] = Counter()
         self._on_node: Counter[str] = Counter()
         for task in tasks:
             node = view.get(Node, task.node_id)
             if node is not None:
                 self._on_node[node.id] += 1
                 for branch in self._branches(node):
-                    self._in_branch[branch] += 1
+                    self._branch_counts[branch] += 1
 
     def _branches(self, node: Node) -> list[tuple[str, ...]]:
         """Return the node's branches in the preference tree, from the top level down."""
@@ -191,23 +191,23 @@ class _Spread:
         return [values[: depth + 1] for depth in range(len(values))]
 
     def loads(self, node: Node) -> tuple[int, ...]:
-        return (*(self._in_branch[branch] for branch in self._branches(node)), self._on_node[node.id])
+        return (*(self._branch_counts[branch] for branch in self._branches(node)), self._on_node[node.id])
 
     def helps(self, source: Node | None, target: Node) -> bool:
         """Return whether moving one task from `source` to `target` makes the spread more even, at the first level of
         the preference tree at which the two nodes differ."""
         if source is None or source.id == target.id:
             return False
-        for mine, other in zip(self._branches(source), self._branches(target), strict=True):
-            if mine != other:
-                return self._in_branch[mine] - self._in_branch[other] >= 2
+        for source_branch, other in zip(self._branches(source), self._branches(target), strict=True):
+            if source_branch != other:
+                return self._branch_counts[source_branch] - self._branch_counts[other] >= 2
         return self._on_node[source.id] - self._on_node[target.id] >= 2
 
 
 def _fits(view: View, task: Task, node: Node) -> bool:
     """Return whether the scheduler could place such a task on the node now, along with its per-slot volumes."""
     if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
-        volumes = taken_by(view, task)
+        volumes = volumes_moving_with(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)
         return bool(free) and any(each.id == node.id for each in eligible_targets(view, volumes, home))
     request = request_of(replace(task, node_id=""), view)

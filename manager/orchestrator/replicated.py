@@ -8,7 +8,7 @@ from manager.orchestrator import update
 from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 
-MOST_NEW = 1_000
+MAX_NEW_TASKS = 1_000
 """The maximum number of tasks created in one pass of the control loop. The rest follow in the next pass, which keeps
 transactions bounded."""
 
@@ -32,16 +32,16 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) -> list[Slot]:
-    """Return `count` empty slots (replica numbers) with the lowest free numbers, but at most MOST_NEW. If more are
+    """Return `count` empty slots (replica numbers) with the lowest free numbers, but at most MAX_NEW_TASKS. If more are
     needed, schedule another reconcile pass."""
     slots: list[Slot] = []
     number = 0
-    while len(slots) < min(count, MOST_NEW):
+    while len(slots) < min(count, MAX_NEW_TASKS):
         number += 1
         slot = Slot.empty(context.service, number)
         slot = every.get(slot.key, slot)
         if not slot.tasks:
             slots.append(slot)
-    if count > MOST_NEW:
+    if count > MAX_NEW_TASKS:
         context.wake_at(context.service_key, context.now)
     return slots

@@ -29,8 +29,8 @@ class RootRotation:
     certificate that the current root did not sign."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
-        was, now = change.of(Cluster)
-        if (was and was.root_ca) != (now and now.root_ca):
+        old_cluster, new_cluster = change.of(Cluster)
+        if (old_cluster and old_cluster.root_ca) != (new_cluster and new_cluster.root_ca):
             return (_KEY,)
         before, after = change.of(Node)
         return () if (before and _rotation_fields(before)) == (after and _rotation_fields(after)) else (_KEY,)

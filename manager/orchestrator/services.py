@@ -43,19 +43,19 @@ class ServiceOrchestrator:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        whole = {_whole(view, kind, key) for kind, key in keys} - {""}
-        for id in sorted(whole):
+        whole_services = {_whole_service_id(view, kind, key) for kind, key in keys} - {""}
+        for id in sorted(whole_services):
             service = view.get(Service, id)
             if service is not None and not service.pending_delete:
                 _reconcile(view, service, now).write_to(plan)
         for kind, key in keys:
             service_id = key.partition("/")[0]
-            if kind == "slot" and service_id not in whole:
+            if kind == "slot" and service_id not in whole_services:
                 _reconcile_slot(view, service_id, key, plan, now)
         return plan
 
 
-def _whole(view: View, kind: str, key: str) -> str:
+def _whole_service_id(view: View, kind: str, key: str) -> str:
     """Return the id of the service if this work key requires reconciling the whole service, or "" if it concerns only
     one slot (replica). A job's slots depend on each other, so a job is always reconciled as a whole."""
     if kind == "service":
@@ -99,13 +99,13 @@ def _reconcile_slot(view: View, service_id: str, key: str, plan: Plan, now: floa
 
 def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]:
     before, after = change.of(Service)
-    if before is not None and after is not None and _decided_alike(before, after):
+    if before is not None and after is not None and _same_for_planning(before, after):
         return []
     keys: list[Key] = [] if after is None else [("service", service.id)]
     return keys + _dependents(view, service.spec.name)
 
 
-def _decided_alike(one: Service, other: Service) -> bool:
+def _same_for_planning(one: Service, other: Service) -> bool:
     return (one.spec is other.spec or one.spec == other.spec) and (
         one.spec_version == other.spec_version
         and one.update_status == other.update_status
@@ -126,11 +126,11 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     if service is None or service.pending_delete:
         return []
     if before is not None and after is not None and not _moved(before, after):
-        return [("service", service.id)] if updating(service) and _no_place(before, after) else []
+        return [("service", service.id)] if updating(service) and _became_unschedulable(before, after) else []
     keys = _dependents(view, service.spec.name)
     # A task was deleted without having been marked for removal, and left its slot empty.
-    hole = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
-    if updating(service) or held_up(service) or is_job(service) or hole:
+    slot_emptied = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
+    if updating(service) or held_up(service) or is_job(service) or slot_emptied:
         keys.append(("service", service.id))
     elif before is not None:
         keys.append(("slot", slot_key(task)))
@@ -147,7 +147,7 @@ def _moved(before: Task, after: Task) -> bool:
     )
 
 
-def _no_place(before: Task, after: Task) -> bool:
+def _became_unschedulable(before: Task, after: Task) -> bool:
     """Return whether this task change records that the scheduler found no node for the task."""
     return fits_nowhere(after) and not fits_nowhere(before)
 

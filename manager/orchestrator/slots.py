@@ -13,7 +13,7 @@ from typing import Literal
 
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
-from manager.scheduler.volume_affinity import one_at_a_time
+from manager.scheduler.volume_affinity import exclusive_volume
 from manager.state import Key, Plan, View
 from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import Canary, UpdateConfig, update_config
@@ -109,16 +109,16 @@ class ServiceContext:
         return "service", self.service.id
 
     @cached_property
-    def alone(self) -> str:
+    def exclusive_volume(self) -> str:
         """The name of a volume that only one of the service's tasks may use at a time; "" if there is none."""
-        return one_at_a_time(self.view, self.service)
+        return exclusive_volume(self.view, self.service)
 
     @property
     def starts_first(self) -> bool:
         """Whether an update starts new tasks before it stops the old ones."""
         return (
             rollout_config(self.service).order == "start-first" or self.canary is not None
-        ) and not self.alone
+        ) and not self.exclusive_volume
 
     @property
     def canary(self) -> Canary | None:
@@ -178,22 +178,22 @@ class ServiceContext:
 def settle(context: ServiceContext, slot: Slot) -> None:
     """Reconcile one slot (replica): handle its exited tasks, create a replacement if needed, and start or stop tasks
     that are due. A slot without any task is left to the service's mode (replicated, global or job) to fill."""
-    end(context, slot)
+    shut_down_exited(context, slot)
     if context.service.spec.stopped:
         context.shut_down(slot)
         return
-    _hand_over(context, slot)
+    _stop_surplus(context, slot)
     if _needs_successor(context, slot):
         assert slot.newest is not None
         if slot.newest.not_before > context.now and slot.newest.status.state in SELF_ENDED:
             # It failed during its restart delay (a missing image, for example), so the delay still has to pass.
             context.wake_at(("slot", slot.key), slot.newest.not_before)
         else:
-            succeed(context, slot)
+            create_successor(context, slot)
     release(context, slot)
 
 
-def end(context: ServiceContext, slot: Slot) -> None:
+def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
     """Set the desired state of exited tasks to SHUTDOWN, except for a job's completed tasks."""
     for task in list(slot.tasks):
         if wanted(task) and not alive(task.status.state):
@@ -202,7 +202,7 @@ def end(context: ServiceContext, slot: Slot) -> None:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
 
 
-def _hand_over(context: ServiceContext, slot: Slot) -> None:
+def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
     """Stop the surplus tasks of a slot. The newest running up-to-date task stays, as do newer tasks that are starting.
     Until such a task runs, one running task of an older spec may stay too. In the canary phase, the oldest running task
     stays."""
@@ -211,12 +211,18 @@ def _hand_over(context: ServiceContext, slot: Slot) -> None:
         return
     clean = [t for t in tasks if context.clean(t)]
     best = next((t for t in reversed(clean) if running(t)), None)
-    stable = next(filter(running, tasks), None) if context.canary is not None and not context.alone else None
+    stable = (
+        next(filter(running, tasks), None)
+        if context.canary is not None and not context.exclusive_volume
+        else None
+    )
     if stable is not None and not context.clean(stable):
         keep = [stable, *clean]
     elif best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
-    elif context.alone and any(holds_resources(t) and t.desired_state > TaskState.READY for t in clean):
+    elif context.exclusive_volume and any(
+        holds_resources(t) and t.desired_state > TaskState.READY for t in clean
+    ):
         keep = clean  # the service was scaled to one during a start-first update
     else:
         old = next((t for t in reversed(tasks) if running(t)), None)
@@ -249,23 +255,25 @@ def completed(slot: Slot) -> bool:
     return any(t.status.state == TaskState.COMPLETE for t in slot.tasks)
 
 
-def succeed(context: ServiceContext, slot: Slot) -> Task:
+def create_successor(context: ServiceContext, slot: Slot) -> Task:
     """Create a replacement for the newest task of the slot (replica), with the right restart delay and restart
     counters."""
     old = slot.newest
     assert old is not None
     service = context.service
-    by_itself = old.status.state in SELF_ENDED
+    exited_by_itself = old.status.state in SELF_ENDED
     if not context.clean(old):
-        delay = restarts.base_delay(service.spec.task.restart) if by_itself else 0.0
+        delay = restarts.base_delay(service.spec.task.restart) if exited_by_itself else 0.0
         succession = restarts.Succession(delay=delay)
         rollout = "filling" if updating(service) else ""
     else:
-        succession = restarts.after_end(old, service) if by_itself else restarts.after_eviction(old)
+        succession = restarts.after_end(old, service) if exited_by_itself else restarts.after_eviction(old)
         rollout = "failed" if failed_rollout(context, old) else ""
-        if not rollout and not by_itself and old.rollout in ROLLED_OUT:
+        if not rollout and not exited_by_itself and old.rollout in ROLLED_OUT:
             rollout = "filling"
-    not_before = context.now + succession.delay if succession.delay else 0.0 if by_itself else old.not_before
+    not_before = (
+        context.now + succession.delay if succession.delay else 0.0 if exited_by_itself else old.not_before
+    )
     return context.put(
         slot,
         replace(
@@ -317,7 +325,7 @@ def release(context: ServiceContext, slot: Slot) -> None:
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
             continue
-        start = max(task.not_before, _stopped_by(context, slot, task))
+        start = max(task.not_before, _stop_deadline(context, slot, task))
         if start <= context.now and not context.waiting_for and blocked_by(context, slot, task):
             start = _NEVER  # `update` stops the old task once this one is prepared
         if start > context.now:
@@ -345,7 +353,7 @@ def _may_have_to_wait(slot: Slot, task: Task) -> bool:
     return task.status.state < TaskState.ASSIGNED and slot.runs
 
 
-def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
+def _stop_deadline(context: ServiceContext, slot: Slot, task: Task) -> float:
     """Return the time until which the task waits for the slot's older tasks to finish stopping, or 0 if none is
     stopping."""
     latest = 0.0
@@ -354,7 +362,7 @@ def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
             continue
         if node_lost(context.view, old.node_id):
             continue
-        if context.alone:
+        if context.exclusive_volume:
             return _NEVER
         grace = old.spec.container.stop_grace_period
         timeout = max(STOP_TIMEOUT, (GRACE_PERIOD if grace is None else grace) + KILL_MARGIN)

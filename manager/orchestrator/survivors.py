@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from manager.orchestrator.jobs_state import room
+from manager.orchestrator.jobs_state import free_slots
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -61,4 +61,4 @@ def _job_continues(view: View, service: Service, task: Task, now: float) -> bool
     if (task.job_iteration or 0) != iteration_of(service):
         return False
     current = of_service(service, view.tasks_of_service(service.id))
-    return room(service, current, now, besides={slot_key(task)}) != 0
+    return free_slots(service, current, now, exclude={slot_key(task)}) != 0

@@ -33,11 +33,11 @@ from manager.orchestrator.slots import (
     Slot,
     blocked_by,
     create,
+    create_successor,
     failed_rollout,
     monitor_period,
     release,
     rollout_config,
-    succeed,
 )
 from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
 from pyswarm.specs import Canary
@@ -67,7 +67,7 @@ from pyswarm.status.tasks import (
 from pyswarm.validation.constraints import takes_new_tasks
 
 PROGRESS_DEADLINE = 600.0
-MOST_PUT_OFF = 100
+MAX_SKIPPED_SLOTS = 100
 """The maximum number of slots (replicas) that an update skips in one pass because their new task fits on no node.
 Checking all of them would slow down a large cluster."""
 CHECK_PERIOD = 5.0
@@ -76,16 +76,16 @@ PAUSED_CHECK_PERIOD = 60.0
 """Seconds between checks for free capacity once the update is paused for lack of it."""
 
 
-def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot] = ()) -> None:
-    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. The `resting` slots are on
-    paused nodes: they get no new tasks, but tasks that they are already starting still count towards the update's
-    parallelism."""
+def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot] = ()) -> None:
+    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. The `paused_slots` slots
+    are on paused nodes: they get no new tasks, but tasks that they are already starting still count towards the
+    update's parallelism."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         if not held_up(context.service):
             return
-        if not _can_resume(context, slots, resting, status):
-            if not any(_failure(context, slot, status) for slot in slots) and _make_room(context, slots):
+        if not _can_resume(context, slots, paused_slots, status):
+            if not any(_failure(context, slot, status) for slot in slots) and _free_capacity(context, slots):
                 # The status now has the stop-first note
                 _resume(context, context.service.update_status or status)
             return
@@ -93,32 +93,36 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
         if not todo and context.canary is None:
-            _switch_over(context, (*slots, *resting))  # for tasks that the last update left waiting
-            _make_room(context, slots)
+            _switch_over(context, (*slots, *paused_slots))  # for tasks that the last update left waiting
+            _free_capacity(context, slots)
             return
         status = _begin(context, len(todo), status)
-        _begin_canary(context, (*slots, *resting))
+        _begin_canary(context, (*slots, *paused_slots))
     assert status is not None
     if not status.total and todo:
         status = _write(
             context, replace(status, total=len(todo), started_at=status.started_at or context.now)
         )
-    flights = [task for slot in (*slots, *resting) if (task := _in_flight(context, slot, status)) is not None]
-    failures = [task for slot in (*slots, *resting) if (task := _failure(context, slot, status)) is not None]
-    stuck = _stuck(context, slots, flights, status)
-    if _too_many(context, status, len(failures) + len(stuck)):
+    in_flight_tasks = [
+        task for slot in (*slots, *paused_slots) if (task := _in_flight(context, slot, status)) is not None
+    ]
+    failures = [
+        task for slot in (*slots, *paused_slots) if (task := _failure(context, slot, status)) is not None
+    ]
+    stuck = _stuck(context, slots, in_flight_tasks, status)
+    if _too_many_failures(context, status, len(failures) + len(stuck)):
         _act_on_failure(context, status, _failure_cause(context, slots, status, failures, stuck))
         return
     for task in stuck:
-        _give_up_waiting(context, (*slots, *resting), task)
-    waiting = [task for task in flights if task not in stuck]
-    _switch_over(context, (*slots, *resting))
-    if _make_room(context, slots):
+        _give_up_waiting(context, (*slots, *paused_slots), task)
+    waiting = [task for task in in_flight_tasks if task not in stuck]
+    _switch_over(context, (*slots, *paused_slots))
+    if _free_capacity(context, slots):
         return
     if context.canary is not None:
         todo = _canary_slots(context, context.canary, slots, todo)
     obstacle = _start_next(context, todo, len(waiting))
-    if obstacle and not waiting and _too_long(context, slots, status):
+    if obstacle and not waiting and _past_deadline(context, slots, status):
         _act_on_failure(context, status, _no_progress(context, obstacle))
     elif context.canary is not None:
         if not todo and not waiting:
@@ -150,8 +154,8 @@ def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
     if service.spec.canary is None or service.previous_spec is None or not service.previous_spec.domains:
         return
     new, old = canary.versions(service, (task for slot in slots for task in slot.tasks))
-    if old and not new and canary.current(begun := replace(service, in_canary=True)) is not None:
-        context.change_service(begun)
+    if old and not new and canary.current(with_canary := replace(service, in_canary=True)) is not None:
+        context.change_service(with_canary)
 
 
 def _canary_slots(
@@ -164,20 +168,20 @@ def _canary_slots(
 
 
 def _can_resume(
-    context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot], status: UpdateStatus
+    context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot], status: UpdateStatus
 ) -> bool:
     """Return whether a paused update can resume: one of its pending new tasks has become ready to start, or all of them
     are running and a node has room for the next task."""
-    for slot in (*slots, *resting):
+    for slot in (*slots, *paused_slots):
         task = _in_flight(context, slot, status)
         if task is not None and _ready_to_switch(context, slot, task):
             return True
-    flights = (_in_flight(context, slot, status) for slot in (*slots, *resting))
-    if any(task is not None and not running(task) for task in flights):
+    in_flight_tasks = (_in_flight(context, slot, status) for slot in (*slots, *paused_slots))
+    if any(task is not None and not running(task) for task in in_flight_tasks):
         return False
     todo = [slot for slot in slots if _outdated(context, slot)]
-    start_first, room = context.starts_first, CapacityCheck(context)
-    if not todo or any(not _obstacle(context, room, slot, start_first) for slot in todo):
+    start_first, capacity = context.starts_first, CapacityCheck(context)
+    if not todo or any(not _obstacle(context, capacity, slot, start_first) for slot in todo):
         return True
     context.wake_at(context.service_key, context.now + PAUSED_CHECK_PERIOD)
     return False
@@ -189,15 +193,19 @@ def _write_reason(context: ServiceContext, status: UpdateStatus, new: Reason) ->
 
 
 def _resume(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
-    back = status.state == "rollback_paused"
-    status = replace(status, state="rollback_started" if back else "updating", progressed_at=context.now)
-    return _write_reason(context, status, reason(Code.ROLLING_BACK if back else Code.UPDATING))
+    rolling_back = status.state == "rollback_paused"
+    status = replace(
+        status, state="rollback_started" if rolling_back else "updating", progressed_at=context.now
+    )
+    return _write_reason(context, status, reason(Code.ROLLING_BACK if rolling_back else Code.UPDATING))
 
 
 def _complete(context: ServiceContext, status: UpdateStatus) -> None:
-    back = status.state == "rollback_started"
-    status = replace(status, state="rollback_completed" if back else "completed", completed_at=context.now)
-    _write_reason(context, status, reason(Code.ROLLBACK_COMPLETED if back else Code.UPDATE_COMPLETED))
+    rolling_back = status.state == "rollback_started"
+    status = replace(
+        status, state="rollback_completed" if rolling_back else "completed", completed_at=context.now
+    )
+    _write_reason(context, status, reason(Code.ROLLBACK_COMPLETED if rolling_back else Code.UPDATE_COMPLETED))
 
 
 def _outdated(context: ServiceContext, slot: Slot) -> bool:
@@ -217,14 +225,14 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
     return not context.clean(newest)
 
 
-def _own(task: Task, status: UpdateStatus) -> bool:
+def _created_by_update(task: Task, status: UpdateStatus) -> bool:
     """Return whether the task was created since the update started."""
     return task.meta.created_at >= status.started_at
 
 
 def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
     for task in reversed(slot.live):
-        if task.rollout in ROLLED_OUT and _own(task, status) and context.clean(task):
+        if task.rollout in ROLLED_OUT and _created_by_update(task, status) and context.clean(task):
             if not running(task):
                 return None if task.rollout == "filling" and fits_nowhere(task) else task
             until = running_since(task) + rollout_config(context.service).delay
@@ -240,11 +248,11 @@ def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task 
     None."""
     for task in reversed(slot.tasks):
         if context.clean(task):
-            return task if _own(task, status) and failed_rollout(context, task) else None
+            return task if _created_by_update(task, status) and failed_rollout(context, task) else None
     return None
 
 
-def _too_many(context: ServiceContext, status: UpdateStatus, failures: int) -> bool:
+def _too_many_failures(context: ServiceContext, status: UpdateStatus, failures: int) -> bool:
     config = rollout_config(context.service)
     if not failures or config.failure_action == "continue":
         return False
@@ -252,11 +260,11 @@ def _too_many(context: ServiceContext, status: UpdateStatus, failures: int) -> b
 
 
 def _stuck(
-    context: ServiceContext, slots: Sequence[Slot], flights: Sequence[Task], status: UpdateStatus
+    context: ServiceContext, slots: Sequence[Slot], in_flight_tasks: Sequence[Task], status: UpdateStatus
 ) -> list[Task]:
     """Return the update's new tasks that are still not RUNNING after the progress deadline has passed."""
     seconds = _deadline(context)
-    late = [task for task in flights if not running(task)]
+    late = [task for task in in_flight_tasks if not running(task)]
     if not seconds or not late:
         return []
     last = max(
@@ -282,7 +290,7 @@ def _deadline(context: ServiceContext) -> float:
     return PROGRESS_DEADLINE if configured is None else configured
 
 
-def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
+def _past_deadline(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
     """Return whether the update has been blocked past its progress deadline. If not, schedule another check."""
     seconds = _deadline(context)
     last = _last_progress(context, slots, status) + seconds
@@ -304,13 +312,13 @@ def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: Updat
 def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason) -> None:
     """Roll the update back or pause it, as its `failure_action` says. A failed rollback is always paused."""
     service, now = context.service, context.now
-    back = status.state == "rollback_started"
+    rolling_back = status.state == "rollback_started"
     undo = rollout_config(service).failure_action == "rollback" or context.canary is not None
-    if undo and not back and service.previous_spec is not None:
+    if undo and not rolling_back and service.previous_spec is not None:
         context.change_service(rolled_back(service, cause, now))
         return
-    paused = replace(status, state="rollback_paused" if back else "paused")
-    code = Code.ROLLBACK_PAUSED if back else Code.UPDATE_PAUSED
+    paused = replace(status, state="rollback_paused" if rolling_back else "paused")
+    code = Code.ROLLBACK_PAUSED if rolling_back else Code.UPDATE_PAUSED
     _write(context, with_update_reason(paused, reason(code, cause), None, now))
 
 
@@ -339,9 +347,11 @@ def _failure_cause(
 ) -> Reason:
     if failures:
         tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
-        own = (t for t in tried if t.rollout in ROLLED_OUT and _own(t, status) and context.clean(t))
-        culprit = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
-        return reason(Code.TASK_FAILED, task_error(culprit.status), task=culprit.id)
+        own = (
+            t for t in tried if t.rollout in ROLLED_OUT and _created_by_update(t, status) and context.clean(t)
+        )
+        first_failed = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
+        return reason(Code.TASK_FAILED, task_error(first_failed.status), task=first_failed.id)
     task = stuck[0]
     cause = task_waiting(task) if in_preflight(task) else task_error(task.status) or task_waiting(task)
     if cause is None and task.status.message:
@@ -361,15 +371,15 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
     parallelism = rollout_config(context.service).parallelism
     if not todo:
         return None
-    places = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
+    free_slots = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
     _record_exclusive_volume(context)
-    start_first, room, obstacle = context.starts_first, CapacityCheck(context), None
+    start_first, capacity, obstacle = context.starts_first, CapacityCheck(context), None
     started = 0
-    turns = sorted(todo, key=_most_broken_first) if places else []
-    for slot in _placeless_last(turns, room) if start_first else turns:
-        if started == places:
+    ordered = sorted(todo, key=_most_broken_first) if free_slots else []
+    for slot in _unschedulable_last(ordered, capacity) if start_first else ordered:
+        if started == free_slots:
             break
-        if found := _obstacle(context, room, slot, start_first):
+        if found := _obstacle(context, capacity, slot, start_first):
             obstacle = obstacle or found
             continue
         _replace(context, slot, start_first)
@@ -378,25 +388,27 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
     return None if started else obstacle
 
 
-def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot]:
+def _unschedulable_last(slots: Sequence[Slot], capacity: CapacityCheck) -> Iterator[Slot]:
     """Yield the slots, with those whose replacement task fits on no node at the end. In a start-first update, such a
     task would stay pending and block the slots after it."""
     last: list[Slot] = []
     for slot in slots:
-        if len(last) < MOST_PUT_OFF and slot.runs and room.without(slot):
+        if len(last) < MAX_SKIPPED_SLOTS and slot.runs and capacity.reason_after_stop(slot):
             last.append(slot)
         else:
             yield slot
     yield from last
 
 
-def _obstacle(context: ServiceContext, room: CapacityCheck, slot: Slot, start_first: bool) -> Reason | None:
+def _obstacle(
+    context: ServiceContext, capacity: CapacityCheck, slot: Slot, start_first: bool
+) -> Reason | None:
     """Return why the slot's running task may not be replaced yet; None when it may."""
     if not slot.runs:
         return None
     if context.waiting_for or start_first:
         return context.waiting_for
-    refusal = room.without(slot)
+    refusal = capacity.reason_after_stop(slot)
     return refusal and reason(Code.NO_CAPACITY, refusal)
 
 
@@ -424,7 +436,7 @@ def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
 def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
     """Add a task of the current spec to the slot, and stop the old tasks that need not wait for it."""
     if not slot.live:
-        new = succeed(context, slot)
+        new = create_successor(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
         new = create(context, slot, "replacing" if slot.runs else "filling")
@@ -453,7 +465,7 @@ def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
     and no other node would accept a replacement."""
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
-    return not accepted and CapacityCheck(context).without(slot) is not None
+    return not accepted and CapacityCheck(context).reason_after_stop(slot) is not None
 
 
 def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
@@ -475,7 +487,7 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
 def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
     for task in old:
         context.set_desired_state(slot, task, TaskState.SHUTDOWN)
-    # The old task's time to stop counts from now, however long the successor has been waiting.
+    # The old task's stop timeout starts now, however long the successor has been waiting.
     context.put(slot, replace(successor, not_before=max(successor.not_before, context.now)))
     release(context, slot)
 
@@ -483,18 +495,18 @@ def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequenc
 def _record_exclusive_volume(context: ServiceContext) -> None:
     """Record in the update's status that it stops old tasks first despite `order: start-first`, because the old and new
     tasks cannot share their volume."""
-    if rollout_config(context.service).order == "start-first" and context.alone:
-        volume = "" if context.service.spec.volumes_per_slot else context.alone
+    if rollout_config(context.service).order == "start-first" and context.exclusive_volume:
+        volume = "" if context.service.spec.volumes_per_slot else context.exclusive_volume
         _record_stop_first(context, reason(Code.VOLUME_EXCLUSIVE, volume=volume))
 
 
-def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
+def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     """Stop an old task to free the resources that its replacement needs. This applies when the replacement fits only
     after the old task has stopped, and has passed its preflight check.
 
     Replacements that the update has stopped waiting for are handled one at a time. Returns whether a task was
     stopped."""
-    room, made = CapacityCheck(context), False
+    capacity, stopped_any = CapacityCheck(context), False
     for slot in slots:
         successor = _unplaced_successor(context, slot)
         old = [t for t in slot.live if running(t)]
@@ -502,24 +514,24 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
             continue
         late = successor.rollout == "failed" or held_up(context.service)
         lacks_address = successor.status.state == TaskState.NEW
-        crowded = lacks_address or room.beside(slot)
+        no_capacity = lacks_address or capacity.reason_while_running(slot)
         # Other services may free or take capacity meanwhile.
         context.wake_at(context.service_key, context.now + PAUSED_CHECK_PERIOD)
-        if not crowded or room.without(slot):
+        if not no_capacity or capacity.reason_after_stop(slot):
             preflight.suspend(context, slot, successor)
             continue
-        if late and (made or any(map(_is_starting, slots))):
+        if late and (stopped_any or any(map(_is_starting, slots))):
             continue
         if successor.not_before > context.now:
             context.wake_at(context.service_key, successor.not_before)
             continue
-        if room.in_place(slot) and not preflight.passed(context, slot, old[-1], successor):
+        if capacity.fits_in_place(slot) and not preflight.passed(context, slot, old[-1], successor):
             continue
         if context.starts_first:
             _record_stop_first(context, task_error(successor.status))
-        made = True
+        stopped_any = True
         _stop_for(context, slot, successor, old)
-    return made
+    return stopped_any
 
 
 def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
@@ -546,7 +558,7 @@ def _monitored(context: ServiceContext, slots: Sequence[Slot], status: UpdateSta
         running_since(task) + period
         for slot in slots
         for task in slot.live
-        if task.rollout in ROLLED_OUT and _own(task, status) and running(task)
+        if task.rollout in ROLLED_OUT and _created_by_update(task, status) and running(task)
     ]
     pending = [end for end in ends if end > context.now]
     if pending:

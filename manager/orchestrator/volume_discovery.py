@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager.scheduler.volume_affinity import Homes, roams, writers
+from manager.scheduler.volume_affinity import Homes, is_unbound, writers
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState, Volume, volume_name
 from pyswarm.specs import Mount
@@ -22,38 +22,41 @@ class HomeFinder:
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
         if isinstance(after, Service) and (not isinstance(before, Service) or before.spec != after.spec):
-            return [("volume", name) for name in _named(after)]
+            return [("volume", name) for name in _shared_volume_names(after)]
         if isinstance(after, Volume) and not after.node_id:
             return (("volume", after.spec.name),)
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
-        return [("volume", name) for name in dict.fromkeys(n for s in view.services() for n in _named(s))]
+        return [
+            ("volume", name)
+            for name in dict.fromkeys(n for s in view.services() for n in _shared_volume_names(s))
+        ]
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan, homes = Plan(), Homes(view)
         for _, name in keys:
             known = view.by_name(Volume, name)
             decided = known is not None and (known.node_id or known.anywhere)
-            found = None if decided else _found(view, homes, name, known)
+            found = None if decided else _with_inferred_home(view, homes, name, known)
             if found is not None:
                 plan.put(found)
         return plan
 
 
-def _named(service: Service) -> Iterable[str]:
+def _shared_volume_names(service: Service) -> Iterable[str]:
     """Return the names of the volumes that a service's tasks share."""
     if service.spec.volumes_per_slot:
         return ()
     return [m.source for m in service.spec.task.container.mounts if m.type == "volume" and m.source]
 
 
-def _found(view: View, homes: Homes, name: str, known: Volume | None) -> Volume | None:
+def _with_inferred_home(view: View, homes: Homes, name: str, known: Volume | None) -> Volume | None:
     """Return the volume's record with its home node inferred from where its tasks run or last ran. Returns None if the
     tasks do not indicate a node."""
-    tasks = _last_users(view, name) or _to_be(view, name)
+    tasks = _last_users(view, name) or _placeholder_writer(view, name)
     mount = next((m for t in tasks for m in t.spec.container.mounts if volume_name(t, m) == name), None)
-    if mount is None or roams(known, mount):
+    if mount is None or is_unbound(known, mount):
         return None
     found = homes.settled(tasks[0], name, mount)
     if found is None or (known is not None and known.spec.per_node is False):
@@ -74,7 +77,7 @@ def _last_users(view: View, name: str) -> Sequence[Task]:
     )
 
 
-def _to_be(view: View, name: str) -> Sequence[Task]:
+def _placeholder_writer(view: View, name: str) -> Sequence[Task]:
     """Return a placeholder task for a volume that no task has written to: it belongs to a service that writes to the
     volume, and is on a node that reports having a volume of that name. Returns () if there is no such service or
     node."""

@@ -2,14 +2,14 @@
 
 Key: `("idle-volumes", "")`. These are the volumes of finished jobs and stopped services, volumes that arrived after
 their new node was drained, and volumes that no node could take when the drain began. The volumes of running tasks are
-moved by `manager.orchestrator.volume_migration.taken_along`."""
+moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
 from manager.orchestrator.tasks import blank_task
-from manager.orchestrator.volume_migration import at_home, begun, refusal_of, users
+from manager.orchestrator.volume_migration import local_volumes, reason_against_all, users, with_new_move
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume
 from pyswarm.status.tasks import holds_resources
@@ -40,7 +40,7 @@ class IdleVolumeDrain:
             seen.update(each.id for each in group)
             if tasks and not any(_busy(view, each) for each in group) and (to := _target(view, group, tasks)):
                 for each in group:
-                    plan.put(begun(each, to, volume.id, now))
+                    plan.put(with_new_move(each, to, volume.id, now))
         return plan
 
 
@@ -53,9 +53,9 @@ def _busy(view: View, volume: Volume) -> bool:
 def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
     """Return the volumes that have to move together with this one, and the tasks that will mount them."""
     volumes, tasks = [volume], dict[tuple[str, int], Task]()
-    for each in volumes:  # grows while it is walked
+    for each in volumes:  # the list grows during the loop
         for task in _future_tasks(view, each):
-            if mounted := at_home(view, task):
+            if mounted := local_volumes(view, task):
                 tasks[task.service_id, task.slot] = task
                 volumes += [other for other in {v.id: v for v in mounted}.values() if other not in volumes]
     return volumes, list(tasks.values())
@@ -77,4 +77,4 @@ def _target(view: View, volumes: Collection[Volume], tasks: list[Task]) -> str:
     of the volumes is preferred, and then the node with the fewest tasks."""
     replicas = {copy.node_id for volume in volumes for copy in volume.copies}
     nodes = sorted(view.nodes(), key=lambda n: (n.id not in replicas, len(view.tasks_of_node(n.id)), n.id))
-    return next((node.id for node in nodes if not refusal_of(view, node, tasks)), "")
+    return next((node.id for node in nodes if not reason_against_all(view, node, tasks)), "")

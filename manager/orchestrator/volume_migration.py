@@ -20,7 +20,7 @@ from dataclasses import replace
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.usage import Usage, volumes_of
-from manager.scheduler.volume_affinity import roams
+from manager.scheduler.volume_affinity import is_unbound
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import (
     MovePhase,
@@ -39,7 +39,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
 
-AWAY = 60.0
+UNREACHABLE_TIMEOUT = 60.0
 """Seconds for which the source or target node may be unreachable before a volume move is aborted. The move is aborted
 immediately if waiting would keep services down."""
 
@@ -71,16 +71,16 @@ class VolumeMoves:
                 continue
             if failure := _abandon_reason(view, volumes, plan, key, now):
                 for volume in volumes:
-                    plan.put(_given_up(view, volume, failure, now))
+                    plan.put(_aborted(view, volume, failure, now))
             else:
                 _advance(view, volumes, plan, now)
         return plan
 
 
-def _given_up(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
+def _aborted(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
     home = view.get(Node, volume.node_id)
-    stays = replace(volume, move=None, stranded=home is not None and home.empties)
-    return with_move_failure(stays, failure if _final(view, volume) else None, now)
+    aborted = replace(volume, move=None, stranded=home is not None and home.empties)
+    return with_move_failure(aborted, failure if _retry_is_pointless(view, volume) else None, now)
 
 
 def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
@@ -90,28 +90,28 @@ def _clear_move_failures(view: View, node_id: str, plan: Plan) -> None:
             plan.put(with_move_failure(volume, None))
 
 
-def begun(volume: Volume, to: str, group: str, now: float) -> Volume:
+def with_new_move(volume: Volume, to: str, group: str, now: float) -> Volume:
     """Return the volume's record with a newly started move to the node `to`."""
     return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
 
 
-def together(view: View, volume: Volume) -> Sequence[Volume]:
+def move_group(view: View, volume: Volume) -> Sequence[Volume]:
     """Return the volumes that must move together with this one: itself, and all volumes on its home node that are
     mounted by the same tasks, directly or transitively."""
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
-            for other in at_home(view, task):
+            for other in local_volumes(view, task):
                 if other.spec.name not in found:
                     found[other.spec.name] = other
                     pending.append(other.spec.name)
     return list(found.values())
 
 
-def taken_by(view: View, task: Task) -> Sequence[Volume]:
+def volumes_moving_with(view: View, task: Task) -> Sequence[Volume]:
     """Return the volumes that must move if the task goes to another node."""
-    own = at_home(view, task) if view.get(Node, task.node_id) is not None else ()
-    return together(view, own[0]) if own else ()
+    own = local_volumes(view, task) if view.get(Node, task.node_id) is not None else ()
+    return move_group(view, own[0]) if own else ()
 
 
 def users(view: View, name: str, node_id: str) -> Sequence[Task]:
@@ -138,7 +138,7 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
                 return reason(Code.MOVE_NODE_REMOVED, node=id)
             if node.status.state == NodeState.READY:
                 continue
-            end = node.status.since + (0.0 if _held_up_by(view, volume, node) else AWAY)
+            end = node.status.since + (0.0 if _blocked_by(view, volume, node) else UNREACHABLE_TIMEOUT)
             if end <= now:
                 return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
             plan.wake_at(key, end)
@@ -154,7 +154,7 @@ def _target_drained(view: View, volume: Volume) -> bool:
     return target is not None and target.spec.availability == "drain"
 
 
-def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
+def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
     """Return whether services are down because the move waits for this node, although they could resume on the volume's
     home node."""
     move, home = volume.move, view.get(Node, volume.node_id)
@@ -163,7 +163,7 @@ def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
     return stopped and home is not None and not node_reason((), home)
 
 
-def _final(view: View, volume: Volume) -> bool:
+def _retry_is_pointless(view: View, volume: Volume) -> bool:
     """Return whether retrying the aborted move would be pointless. A retry can help only when the volume is leaving a
     drained node and its target became unusable, because it can then pick another target."""
     assert volume.move is not None, "it moves"
@@ -176,9 +176,9 @@ def _final(view: View, volume: Volume) -> bool:
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
     phases = {volume.move.phase for volume in volumes if volume.move is not None}
     if phases == {"copied"}:
-        _enter(plan, volumes, "stopping")
+        _enter_phase(plan, volumes, "stopping")
     elif phases == {"stopping"} and not any(_in_use(view, v) for v in volumes):
-        _enter(plan, volumes, "finishing")
+        _enter_phase(plan, volumes, "finishing")
     elif phases == {"finished"}:
         for volume in volumes:
             assert volume.move is not None, "it moves"
@@ -207,7 +207,7 @@ def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
     return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
 
 
-def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
+def _enter_phase(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
     for volume in volumes:
         assert volume.move is not None, "it moves"
         plan.put(replace(volume, move=replace(volume.move, phase=phase)))
@@ -216,36 +216,38 @@ def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
 # ------------------------------------------------------------------------------------------------ drained nodes
 
 
-def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
+def move_with_tasks(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
     """Start moving the volumes of a drained node's tasks to other nodes. Returns the tasks that keep running while
     their volumes are copied.
 
     If no node can take both a task and its volumes, the task is stopped immediately and its replacement waits."""
-    staying: set[str] = set()
+    kept_running: set[str] = set()
     begun_now: dict[str, bool] = {}
     for task in tasks:
-        volumes = at_home(view, task)
+        volumes = local_volumes(view, task)
         if not task.slot or not live(task) or not volumes:
             continue
         moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
         if not any(moving) and volumes[0].id not in begun_now:
-            group = together(view, volumes[0])
+            group = move_group(view, volumes[0])
             held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
             to = "" if held else _drain_target(view, group, node)
             for volume in group:
                 begun_now[volume.id] = bool(to)
                 if to:
-                    plan.put(begun(volume, to, volumes[0].id, now))
+                    plan.put(with_new_move(volume, to, volumes[0].id, now))
             moving = [bool(to)]
         if all(moving):
-            staying.add(task.id)
-    return staying
+            kept_running.add(task.id)
+    return kept_running
 
 
-def at_home(view: View, task: Task) -> Sequence[Volume]:
+def local_volumes(view: View, task: Task) -> Sequence[Volume]:
     """Return the task's volumes whose home node (the node that has their data) is the node on which the task runs."""
     found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
-    return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
+    return [
+        v for v, mount in found if v is not None and v.node_id == task.node_id and not is_unbound(v, mount)
+    ]
 
 
 def _copying(volume: Volume) -> bool:
@@ -255,9 +257,9 @@ def _copying(volume: Volume) -> bool:
 def _drain_target(view: View, volumes: Sequence[Volume], home: Node) -> str:
     """Return the node that a drained node's volumes move to, or "" if none can take them. A node with a replica is
     preferred, because it needs only the changes."""
-    able = [node.id for node in eligible_targets(view, volumes, home)]
+    eligible = [node.id for node in eligible_targets(view, volumes, home)]
     copies = {copy.node_id for volume in volumes for copy in volume.copies}
-    return next((id for id in able if id in copies), able[0] if able else "")
+    return next((id for id in eligible if id in copies), eligible[0] if eligible else "")
 
 
 def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
@@ -268,14 +270,14 @@ def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Itera
     present = _live_users(view, volumes)
     following = [_successor(view, task) for task in present]
     # An update that fits on no node will be rolled back.
-    fits = following != present and any(not refusal_of(view, node, following) for node in nodes)
-    return (node for node in nodes if not refusal_of(view, node, following if fits else present))
+    fits = following != present and any(not reason_against_all(view, node, following) for node in nodes)
+    return (node for node in nodes if not reason_against_all(view, node, following if fits else present))
 
 
-def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
+def stranded_service(view: View, volumes: Sequence[Volume], to: Node) -> str:
     """Return a message that names a service that could not run on the node `to` if these volumes moved there, and says
     why. Returns "" if all their services could."""
-    return refusal_of(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
+    return reason_against_all(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
 
 
 def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
@@ -292,14 +294,16 @@ def _successor(view: View, task: Task) -> Task:
     return replace(task, spec=new.spec, endpoint=new.endpoint)
 
 
-def refusal_of(view: View, node: Node, tasks: Sequence[Task]) -> str:
+def reason_against_all(view: View, node: Node, tasks: Sequence[Task]) -> str:
     """Return why the node cannot run all of these tasks; "" if it can."""
     usage = Usage.of(view.tasks_of_node(node.id))
     for number, task in enumerate(tasks):
-        like = replace(task, node_id="")
-        request = request_of(like, view)
-        staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
-        request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
+        unassigned = replace(task, node_id="")
+        request = request_of(unassigned, view)
+        remaining = tuple(
+            each for each in request.namespace_owners if all(each[0] != t.service_name for t in tasks)
+        )
+        request = replace(request, volumes=(), stopping=frozenset(), beside=remaining)
         if refusal := reason_against(request, node, usage):
             return f"service {task.service_name} could not run on that node ({refusal})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))

@@ -27,17 +27,17 @@ from pyswarm.validation.volume_groups import failover_obstacle, group_of, unfenc
 
 RETRY_COPY = 60.0
 """The longest wait, in seconds, before a failed volume replication is retried."""
-BEGINNING = 3.0
+STARTUP_POLL = 3.0
 """Seconds between checks of whether a service that uses the volume has started."""
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
-PROVISIONAL = 48 * 3600.0
+PROVISIONAL_PERIOD = 48 * 3600.0
 """Seconds for which the scheduled backups of a newly created volume do not count as `latest`. This gives the user time
 to restore an earlier backup of the same name into it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Due:
+class DueReplication:
     """A pending replication: the volumes of one consistency group whose replicas on one node must be created or
     refreshed."""
 
@@ -47,16 +47,16 @@ class Due:
     @property
     def last(self) -> float:
         """Return the snapshot time of the oldest of these volumes' replicas, or 0 if a replica is missing."""
-        return min(_age(volume, self.node_id) for volume in self.volumes)
+        return min(_snapshot_time(volume, self.node_id) for volume in self.volumes)
 
 
 @dataclass(slots=True)
-class Agenda:
+class ReplicationPlan:
     """The result of checking all replicated volumes: the replications that are due, and when to check again."""
 
-    copies: list[Due] = field(default_factory=list[Due])
+    copies: list[DueReplication] = field(default_factory=list[DueReplication])
     misreported: list[Volume] = field(default_factory=list[Volume])
-    """Corrected records for the volumes whose stored replication problem is out of date (see `too_few`)."""
+    """Corrected records for the volumes whose stored replication problem is out of date (see `replica_shortfall`)."""
     next_check: float = math.inf
 
     def check_at(self, when: float) -> None:
@@ -103,7 +103,7 @@ class VolumeFailover:
             group = consistency_group(view, volume)
             if not _fenced_by(view, group, volume):
                 continue
-            for each in _gone_on(view, group):
+            for each in _failed_over(view, group):
                 plan.put(each)
                 settled.add(each.id)
         return plan
@@ -114,16 +114,16 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
     unreachable home node must have stopped every service that writes to the group. The node stops a service after the
     shortest `failover` time among that service's volumes."""
     limit = volume.spec.failover or 0.0
-    in_time = [
+    fenced_in_time = [
         each
         if (each.spec.failover or 0.0) <= limit
         else replace(each, spec=replace(each.spec, failover=None))
         for each in group
     ]
-    return not any(unfenced(in_time, partial(_services_with, view)))
+    return not any(unfenced(fenced_in_time, partial(_services_with, view)))
 
 
-def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
+def _failed_over(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
     """Return the volumes' records after a failover: their new home is the node that has the newest replicas. Returns no
     records if no schedulable node has replicas of all the volumes."""
     nodes = [
@@ -133,7 +133,7 @@ def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
     ]
     if not nodes:
         return ()
-    best = max(nodes, key=lambda node: (min(_age(v, node.id) for v in volumes), node.id))
+    best = max(nodes, key=lambda node: (min(_snapshot_time(v, node.id) for v in volumes), node.id))
     return [started_from_copy(volume, best.id) for volume in volumes]
 
 
@@ -141,7 +141,7 @@ def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
     return next((copy for copy in volume.copies if copy.node_id == node_id), None)
 
 
-def _age(volume: Volume, node_id: str) -> float:
+def _snapshot_time(volume: Volume, node_id: str) -> float:
     copy = copy_on(volume, node_id)
     return copy.at if copy is not None else 0.0
 
@@ -155,7 +155,7 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
         move=None,
         trouble="",
         move_reason=None,
-        started_from=_age(volume, node_id),
+        started_from=_snapshot_time(volume, node_id),
         copies=tuple(replace(copy, known="") for copy in volume.copies if copy.node_id != node_id),
     )
 
@@ -180,49 +180,49 @@ def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Vo
             yield members
 
 
-def due(view: View, now: float) -> Agenda:
+def due(view: View, now: float) -> ReplicationPlan:
     """Return the volume replications that are due now, and the volume records whose status needs correcting. A
     consistency group is replicated at the shortest `every` interval of its volumes."""
-    agenda = Agenda()
+    result = ReplicationPlan()
     for group in groups(view, lambda volume: volume.spec.copies > 1):
         if any(volume.move is not None for volume in group):
             continue
         nodes = _replica_nodes(view, group)
         for volume in group:
             if not same(failure := _failure(view, volume, nodes), copy_failure(volume)):
-                agenda.misreported.append(with_copy_failure(volume, failure, now))
+                result.misreported.append(with_copy_failure(volume, failure, now))
         if nodes is None or not view.is_ready(group[0].node_id):
             continue
-        if any(_beginning(view, volume) for volume in group):
-            agenda.check_at(now + BEGINNING)
+        if any(_still_starting(view, volume) for volume in group):
+            result.check_at(now + STARTUP_POLL)
             continue
         if len(nodes) < max(volume.spec.copies for volume in group) - 1:  # any task that ends may make room
-            agenda.check_at(now + min(map(pause, group)))
+            result.check_at(now + min(map(retry_delay, group)))
         for rank, node_id in enumerate(nodes, 1):
             volumes = [volume for volume in group if volume.spec.copies > rank]
             if (when := _next_copy(volumes, node_id)) <= now:
-                agenda.copies.append(Due(volumes=volumes, node_id=node_id))
+                result.copies.append(DueReplication(volumes=volumes, node_id=node_id))
             else:
-                agenda.check_at(when)
-    return agenda
+                result.check_at(when)
+    return result
 
 
 def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
     """Return when the replicas on a node are due: immediately if one is missing or their snapshot times differ."""
-    moments = {_age(volume, node_id) for volume in volumes}
-    if len(moments) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
+    snapshot_times = {_snapshot_time(volume, node_id) for volume in volumes}
+    if len(snapshot_times) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
         return 0.0
-    return moments.pop() + min(volume.spec.every or COPY_EVERY for volume in volumes)
+    return snapshot_times.pop() + min(volume.spec.every or COPY_EVERY for volume in volumes)
 
 
-def _beginning(view: View, volume: Volume) -> bool:
+def _still_starting(view: View, volume: Volume) -> bool:
     """Return whether the volume's tasks are all still starting. They may be creating their initial files, and no
     service could resume from a copy of those."""
     states = [task.status.state for task in users(view, volume.spec.name, volume.node_id)]
     return bool(states) and TaskState.RUNNING not in states
 
 
-def pause(volume: Volume) -> float:
+def retry_delay(volume: Volume) -> float:
     """Return the seconds before a failed copy is retried. It is kept short, because the last replica keeps aging."""
     return min(RETRY_COPY, volume.spec.every or COPY_EVERY)
 
@@ -249,19 +249,21 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
         return now
     if backup is None or not backup.every:
         return math.inf
-    if not done.tried and _beginning(view, volume):
-        return now + BEGINNING
+    if not done.tried and _still_starting(view, volume):
+        return now + STARTUP_POLL
     return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
 
 
-def next_backup(volume: Volume, now: float, *, asked: bool = False) -> VolumeBackups:
+def next_backup(volume: Volume, now: float, *, requested: bool = False) -> VolumeBackups:
     """Return the volume's backup status for an attempt that starts now. A new volume's scheduled backups are
-    provisional at first (see `PROVISIONAL`). A backup that a user `asked` for never is, nor are the backups of a volume
-    that was already backed up before 0.3.0."""
+    provisional at first (see `PROVISIONAL_PERIOD`). A backup that a user `requested` for never is, nor are the backups
+    of a volume that was already backed up before 0.3.0."""
     done = volume.backups
     if not done.series:
-        done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
-    return replace(done, tried=now, provisional_until=0.0 if asked else done.provisional_until)
+        done = replace(
+            done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL_PERIOD
+        )
+    return replace(done, tried=now, provisional_until=0.0 if requested else done.provisional_until)
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
@@ -270,7 +272,7 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
     if volume.spec.backup is None:
         return volume
     return replace(
-        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL)
+        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL_PERIOD)
     )
 
 
@@ -281,13 +283,13 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
     home = view.get(Node, group[0].node_id)
     if home is None:
         return None
-    able = [
+    eligible = [
         node.id
         for node in eligible_targets(view, consistency_group(view, group[0]), home)
         if not any(_in_use(view, volume, node) for volume in group)
     ]
-    able.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))
-    return able[: max(volume.spec.copies for volume in group) - 1]
+    eligible.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))
+    return eligible[: max(volume.spec.copies for volume in group) - 1]
 
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
@@ -295,7 +297,7 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
     return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
 
 
-def too_few(view: View, volume: Volume) -> Reason | None:
+def replica_shortfall(view: View, volume: Volume) -> Reason | None:
     """Return why a volume has fewer or older replicas than it should, or None if its replicas are in order."""
     if volume.spec.copies <= 1:
         return None

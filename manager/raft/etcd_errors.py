@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
 
-_LEAST_SPACE = 64 * 1024
+_MIN_FREE_SPACE = 64 * 1024
 """The free disk space, in bytes, below which the disk counts as full for etcd."""
 
 
@@ -63,7 +63,7 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     lines = text.splitlines()
     first = next((i for i, line in enumerate(lines) if _FATAL_LINE.search(line)), None)
     fatal_lines = "\n".join(lines[first:]) if first is not None else ""
-    summary = _gist(lines[first]) if first is not None else "no error was logged"
+    summary = _log_message(lines[first]) if first is not None else "no error was logged"
     for pattern, reason in _REASONS:
         if found := re.search(pattern, fatal_lines):
             return Unavailable(f"etcd cannot run: {reason} ({found[0]})")
@@ -85,7 +85,7 @@ def disk_error(directory: Path) -> str:
         return f"{directory}: {error.strerror}"
     if disk.f_flag & os.ST_RDONLY:
         return f"the file system of {directory} is read-only: check the kernel log (dmesg)"
-    if disk.f_bavail * disk.f_frsize < _LEAST_SPACE:
+    if disk.f_bavail * disk.f_frsize < _MIN_FREE_SPACE:
         return f"the disk of {directory} is full: free some space"
     return ""
 
@@ -99,7 +99,7 @@ def damaged(directory: Path, why: str) -> Fatal:
     )
 
 
-def _gist(line: str) -> str:
+def _log_message(line: str) -> str:
     """Return the message and error from one of etcd's JSON log lines, or else the line itself."""
     with contextlib.suppress(ValueError):
         entry = json.loads(line)

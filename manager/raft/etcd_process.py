@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
 from manager.raft.etcd_errors import PeersUnreachable, damaged, diagnose
-from manager.raft.versions import Version, check_data, check_version, parse_version, shown
+from manager.raft.versions import Version, check_data, check_version, parse_version, version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
@@ -37,9 +37,9 @@ LOG_LIMIT = 16 * 1024**2
 LOGS_KEPT = 3
 
 _BACKOFF_FIRST, _BACKOFF_MAX = 0.05, 5.0
-_STEADY = 10.0
+_HEALTHY_AFTER = 10.0
 """Seconds after which a running etcd counts as healthy, and the restart backoff is reset."""
-_FIRST_DAY = 1_600_000_000.0
+_EMPTY_CRL_DATE = 1_600_000_000.0
 """The date of an empty revocation list. Any time in the past works."""
 _LOCK_WAIT = 10.0
 _STOP_WAIT = 3.0
@@ -103,7 +103,7 @@ class EtcdProcess:
             await self._acquire()
             self._check_data()
             await self._launch(force_new_cluster)
-            await self._wait_answer(timeout)
+            await self._wait_responding(timeout)
         except BaseException:
             await self.stop()
             raise
@@ -113,7 +113,7 @@ class EtcdProcess:
         async with self._client() as client:
             deadline = self._deadline(timeout)
             while not deadline.expired():
-                if await client.follows(self.config.local_endpoint):
+                if await client.has_leader(self.config.local_endpoint):
                     return
                 await asyncio.sleep(0.05)
         raise Unavailable(
@@ -135,7 +135,7 @@ class EtcdProcess:
                 raise reason
             log.warning("%s; restarting etcd", reason)
             self.recent_failure = str(reason)
-            delay = _BACKOFF_FIRST if loop.time() - self._started_at > _STEADY else delay
+            delay = _BACKOFF_FIRST if loop.time() - self._started_at > _HEALTHY_AFTER else delay
             await asyncio.sleep(delay)
             delay = min(delay * 2, _BACKOFF_MAX)
             if self._stopping:
@@ -149,7 +149,7 @@ class EtcdProcess:
         async with self._spawning:
             process, self._process = self._process, None
         if process is not None and process.returncode is None:
-            await unbroken(_end(process))
+            await unbroken(_terminate(process))
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
@@ -165,7 +165,7 @@ class EtcdProcess:
         process = self._process
         if process is None or self._stopping:
             return
-        await unbroken(_end(process))
+        await unbroken(_terminate(process))
         deadline = self._deadline(_RESTART_WAIT)
         async with self._client() as client:
             while not deadline.expired() and not self._stopping:
@@ -197,7 +197,7 @@ class EtcdProcess:
         self._write_tls()
         revoked = self.config.directory / "tls/crl.pem"
         if not revoked.exists():
-            self.set_revoked((), _FIRST_DAY)
+            self.set_revoked((), _EMPTY_CRL_DATE)
         elif (known := revoked.read_bytes()).startswith(b"-----BEGIN"):
             self._write_revoked(known)
 
@@ -264,7 +264,7 @@ class EtcdProcess:
     async def _spawn(self, force_new_cluster: bool) -> None:
         assert self._program is not None and self._lock is not None
         path, version = self._program
-        settings = log_settings.kept(self.config.directory)
+        settings = log_settings.load(self.config.directory)
         flags = arguments(self.config, version, force_new_cluster, settings)
         trusted = (self.config.directory / "tls/ca.pem").read_bytes()
         output = os.open(self.config.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -289,7 +289,7 @@ class EtcdProcess:
             (self.config.directory / "pid").write_text(f"{self._process.pid} {os.getpid()}\n")
         _write_changed(self.config.directory / "trusted.pem", trusted)
 
-    async def _wait_answer(self, timeout: float) -> None:
+    async def _wait_responding(self, timeout: float) -> None:
         deadline = self._deadline(timeout)
         async with self._client() as client:
             while not deadline.expired():
@@ -300,7 +300,7 @@ class EtcdProcess:
                     await asyncio.sleep(0.2)
                     await self._launch(False)
                 if status := await client.status(self.config.local_endpoint, 1.0):
-                    self._note_begun(f"{status.header.member_id:x}")
+                    self._record_initialized(f"{status.header.member_id:x}")
                     return
                 await asyncio.sleep(0.03)
         raise Unavailable(f"etcd did not answer within {deadline.elapsed:.0f} s; {self._log_hint()}")
@@ -315,14 +315,14 @@ class EtcdProcess:
         last = self._new_log().strip().rpartition("\n")[2]
         return f"etcd's log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
 
-    def _note_begun(self, member_id: str) -> None:
+    def _record_initialized(self, member_id: str) -> None:
         """Record that the data directory is initialized, and its member id."""
         member = self.config.directory / "member"
         if not member.exists():
             write_private(member, member_id.encode())
         (self.config.directory / "begun").touch()
         assert self._program is not None
-        _write_changed(self._version_file, shown(self._program[1]).encode())
+        _write_changed(self._version_file, version_text(self._program[1]).encode())
 
     def _client(self) -> EtcdClient:
         return EtcdClient([self.config.local_endpoint], self.tls)
@@ -331,7 +331,7 @@ class EtcdProcess:
         """Wait until the child exits, rotating its log meanwhile."""
         while (process := self._process) is not None:
             self._rotate_log()
-            if await within(_STEADY, process.wait()):
+            if await within(_HEALTHY_AFTER, process.wait()):
                 return
             self.recent_failure = ""
 
@@ -366,10 +366,10 @@ def _environment() -> Mapping[str, str]:
     return {"GOMAXPROCS": "1", **inherited}
 
 
-async def _end(process: asyncio.subprocess.Process) -> None:
-    for how in (signal.SIGTERM, signal.SIGKILL):
+async def _terminate(process: asyncio.subprocess.Process) -> None:
+    for signum in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
-            process.send_signal(how)
+            process.send_signal(signum)
             process.send_signal(signal.SIGCONT)  # a stopped process handles SIGTERM only after SIGCONT
         if await within(_STOP_WAIT, process.wait()):
             return

@@ -16,7 +16,7 @@ from typing import Any
 
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess, find_etcd
-from manager.raft.versions import shown
+from manager.raft.versions import version_text
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import in_step
@@ -27,12 +27,12 @@ from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 
-Ask = Callable[[str, object], Awaitable[Any]]
+CallManager = Callable[[str, object], Awaitable[Any]]
 """A function that calls an API method (such as `Raft.Join`) on any other manager. `Any` is that method's response."""
 
 _RETRY = 0.3
-_JOIN_TIME = 180.0
-ALONE = 5
+_JOIN_TIMEOUT = 180.0
+SINGLE_MANAGER_FACTOR = 5
 """A cluster's only manager checks for other managers this many times less often than usual."""
 
 
@@ -42,33 +42,33 @@ ALONE = 5
 async def join(
     config: EtcdConfig,
     tls: Callable[[], TLS],
-    ask: Ask,
-    keep: Callable[[JoinRaftResponse], None],
+    call_manager: CallManager,
+    save_response: Callable[[JoinRaftResponse], None],
     addresses: tuple[str, str] = ("", ""),
     progress: Callable[[str], None] = log.info,
-    timeout: float = _JOIN_TIME,
+    timeout: float = _JOIN_TIMEOUT,
 ) -> EtcdProcess:
     """Join the Raft group as a voting member, starting from scratch or resuming an interrupted attempt. Before etcd
-    first starts, `keep` is called with the leader's response, which has the store's encryption keys. `addresses` are
-    this manager's join and API addresses.
+    first starts, `save_response` is called with the leader's response, which has the store's encryption keys.
+    `addresses` are this manager's join and API addresses.
 
     Returns the running etcd, which the caller supervises and stops. Raises Conflict or PermissionDenied if the other
     managers refuse, Unavailable after `timeout`, or MemberRemoved if the membership was lost."""
-    if not begun(config):
+    if not is_initialized(config):
         join_addr, api_addr = addresses
         _, version = await find_etcd()
         request = JoinRaftRequest(
             peer_url=config.peer_url,
-            member_id=held(config),
+            member_id=stored_member_id(config),
             join_addr=join_addr,
             api_addr=api_addr,
-            etcd_version=shown(version),
+            etcd_version=version_text(version),
         )
         answer: JoinRaftResponse = await _retry_while_unavailable(
-            lambda: ask("Raft.Join", request), progress, timeout
+            lambda: call_manager("Raft.Join", request), progress, timeout
         )
-        keep(answer)
-        _make_room(config, answer.member_id)
+        save_response(answer)
+        _clear_foreign_data(config, answer.member_id)
         config = replace(config, initial_cluster={m.name: m.peer_url for m in answer.members})
     process = EtcdProcess(config, tls())
     await process.start()
@@ -85,18 +85,18 @@ async def join(
     return process
 
 
-def begun(config: EtcdConfig) -> bool:
+def is_initialized(config: EtcdConfig) -> bool:
     """Return whether this manager's etcd has run before and its data is still valid, so that it knows its cluster."""
     return (config.directory / "begun").exists() and not (config.directory / "removed").exists()
 
 
-def removed(config: EtcdConfig) -> None:
+def record_removal(config: EtcdConfig) -> None:
     """Record that the cluster has removed this manager's member, so its data is no longer valid."""
     with contextlib.suppress(FileNotFoundError):  # the whole directory is gone
         (config.directory / "removed").touch()
 
 
-def held(config: EtcdConfig) -> str:
+def stored_member_id(config: EtcdConfig) -> str:
     """Return the id of the etcd member that the data on disk belongs to, or "" if there is no valid data."""
     if (config.directory / "removed").exists():
         return ""
@@ -105,10 +105,10 @@ def held(config: EtcdConfig) -> str:
     return ""
 
 
-def _make_room(config: EtcdConfig, member_id: str) -> None:
+def _clear_foreign_data(config: EtcdConfig, member_id: str) -> None:
     """Ensure that etcd's data directory is empty, unless its data belongs to this member id. A previous member's data
     is moved to the directory `former`, and kept until the node leaves or is demoted."""
-    if held(config) == member_id:
+    if stored_member_id(config) == member_id:
         return
     directory = config.directory
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -120,7 +120,7 @@ def _make_room(config: EtcdConfig, member_id: str) -> None:
     (directory / "removed").unlink(missing_ok=True)
 
 
-async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIME) -> None:
+async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIMEOUT) -> None:
     """Wait until the leader has promoted this running member to a voter. Raises Unavailable on a timeout."""
     try:
         async with EtcdClient([config.local_endpoint], tls) as client, asyncio.timeout(timeout):
@@ -136,10 +136,10 @@ async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIME)
         ) from None
 
 
-async def watch_place(
+async def watch_membership(
     config: EtcdConfig,
     tls: Callable[[], TLS],
-    ask: Ask,
+    call_manager: CallManager,
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
@@ -149,16 +149,16 @@ async def watch_place(
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():
-                await asyncio.sleep(in_step(ALONE * period))
+                await asyncio.sleep(in_step(SINGLE_MANAGER_FACTOR * period))
                 continue
             await asyncio.sleep(period)
             await client.configure(tls=tls())
-            member_id = held(config)
-            if not member_id or await client.follows(config.local_endpoint):
+            member_id = stored_member_id(config)
+            if not member_id or await client.has_leader(config.local_endpoint):
                 continue
             request = JoinRaftRequest(peer_url=config.peer_url, member_id=member_id)
             with contextlib.suppress(Unavailable, Conflict, PermissionDenied):
-                answer: JoinRaftResponse = await ask("Raft.Join", request)
+                answer: JoinRaftResponse = await call_manager("Raft.Join", request)
                 if answer.member_id != member_id:
                     return
 

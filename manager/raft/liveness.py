@@ -22,11 +22,11 @@ PERIOD = 0.5
 """Seconds between two probes."""
 PROBE_TIMEOUT = 0.5
 """The timeout of a probe in seconds."""
-SILENCES = 2
+MAX_TIMEOUTS = 2
 """Consecutive timeouts after which the machine counts as gone."""
 
 
-class Sign(enum.Enum):
+class ProbeResult(enum.Enum):
     ANSWERED = "answered"
     REFUSED = "refused"
     SILENT = "silent"
@@ -34,29 +34,29 @@ class Sign(enum.Enum):
 
 async def until_gone(address: str) -> None:
     """Return once an address (host:port) that has responded during this call stops responding."""
-    known, silences = False, 0
+    known, timeouts = False, 0
     while True:
         sign = await asyncio.to_thread(probe, address)
-        known |= sign is Sign.ANSWERED
-        silences = silences + 1 if sign is Sign.SILENT else 0
-        if known and (sign is Sign.REFUSED or silences >= SILENCES):
+        known |= sign is ProbeResult.ANSWERED
+        timeouts = timeouts + 1 if sign is ProbeResult.SILENT else 0
+        if known and (sign is ProbeResult.REFUSED or timeouts >= MAX_TIMEOUTS):
             return
-        await asyncio.sleep(0.0 if silences else PERIOD)
+        await asyncio.sleep(0.0 if timeouts else PERIOD)
 
 
-def probe(address: str) -> Sign:
+def probe(address: str) -> ProbeResult:
     """Open and close a connection. Blocks; a stall of the calling thread is not mistaken for a timeout."""
     host, _, port = address.rpartition(":")
     try:
         with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT):
-            return Sign.ANSWERED
+            return ProbeResult.ANSWERED
     except ConnectionRefusedError:
-        return Sign.REFUSED
+        return ProbeResult.REFUSED
     except OSError:
-        return Sign.SILENT
+        return ProbeResult.SILENT
 
 
-async def answering(hosts: Collection[str]) -> set[str]:
+async def responding_hosts(hosts: Collection[str]) -> set[str]:
     """Return those of the IP addresses whose machines respond to a TCP probe, even by refusing the connection. The call
     always takes the full timeout and then reads the sockets' state, so that a stall of the caller is not mistaken for a
     timeout."""

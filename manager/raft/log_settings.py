@@ -29,14 +29,14 @@ def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
     return found
 
 
-def keep(directory: Path, settings: RaftSettings) -> None:
+def save(directory: Path, settings: RaftSettings) -> None:
     """Save the Raft log settings for the next start of the etcd in this directory."""
-    if settings != kept(directory):
+    if settings != load(directory):
         values = {each.name: getattr(settings, each.name) for each in own_fields(RaftSettings)}
         write_private(directory / _FILE, json.dumps(values).encode())
 
 
-def kept(directory: Path) -> RaftSettings:
+def load(directory: Path) -> RaftSettings:
     """Return the saved settings, or the defaults if they cannot be read."""
     try:
         found = json.loads((directory / _FILE).read_bytes())

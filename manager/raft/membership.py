@@ -33,9 +33,9 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 
 log = logging.getLogger(__name__)
-_DEFRAGMENT_TIME = 300.0
+_DEFRAGMENT_TIMEOUT = 300.0
 ADDRESS_RETRY = 1.0
-ROOM_CHECK = 10.0
+QUOTA_CHECK_PERIOD = 10.0
 """Seconds between checks of whether etcd's database has reached its disk quota."""
 _WAITS = (
     ("unhealthy cluster", "waiting until all managers have been connected for 5 seconds"),
@@ -92,9 +92,9 @@ class Membership:
     async def status(self, timeout: float = 1.0) -> list[MemberState]:
         """Return all members with their health, querying each directly and concurrently."""
         members = await self.members()
-        return list(await asyncio.gather(*(self._ask(member, timeout) for member in members)))
+        return list(await asyncio.gather(*(self._query_member(member, timeout) for member in members)))
 
-    async def _ask(self, member: MemberState, timeout: float) -> MemberState:
+    async def _query_member(self, member: MemberState, timeout: float) -> MemberState:
         if not member.endpoint:
             return member
         try:
@@ -187,17 +187,17 @@ class Membership:
                     "the last manager cannot be removed: use `pyswarm leave --force` on it, which deletes "
                     "the cluster"
                 )
-            await self._hand_over(found, states)
+            await self._transfer_leadership(found, states)
             await self._client.call(MEMBER_REMOVE, pb.MemberRemoveRequest(ID=int(found.id, 16)))
 
-    async def _hand_over(self, leaving: MemberState, states: Sequence[MemberState]) -> None:
+    async def _transfer_leadership(self, leaving: MemberState, states: Sequence[MemberState]) -> None:
         """Transfer Raft leadership to another voter, so that the removal does not cause an election timeout."""
-        leads = next((s for s in states if s.leader), None)
-        heirs = [s for s in states if s.reachable and not s.learner and s.id != leaving.id]
-        if leads is None or leads.id != leaving.id or not heirs:
+        leader = next((s for s in states if s.leader), None)
+        candidates = [s for s in states if s.reachable and not s.learner and s.id != leaving.id]
+        if leader is None or leader.id != leaving.id or not candidates:
             return
-        request = pb.MoveLeaderRequest(targetID=int(heirs[0].id, 16))
-        await self._client.call_member(leads.endpoint, MOVE_LEADER, request)
+        request = pb.MoveLeaderRequest(targetID=int(candidates[0].id, 16))
+        await self._client.call_member(leader.endpoint, MOVE_LEADER, request)
 
     async def keep_address(self, name: str, peer_url: str) -> None:
         """Update this member's peer URL in the group if its machine's address has changed."""
@@ -218,7 +218,7 @@ class Membership:
 
     # ------------------------------------------------------------------------------------------ upkeep
 
-    async def keep_store_under_quota(self, own: str, period: float = ROOM_CHECK) -> None:
+    async def keep_store_under_quota(self, own: str, period: float = QUOTA_CHECK_PERIOD) -> None:
         """Run forever, freeing space whenever the store reaches its quota and rejects writes. Every manager runs this,
         but only the one whose member (`own`, host:port) is the Raft leader acts."""
         while True:
@@ -227,7 +227,7 @@ class Membership:
                 full = await self._should_free_space(own)
                 if full:
                     log.error("the store has reached its disk quota and rejects writes: freeing space")
-                    await self.make_room()
+                    await self.free_space()
                     log.warning("the store is below its disk quota and accepts writes again")
             except PyswarmError as error:
                 step = "free space in the store" if full else "check the store's disk quota"
@@ -240,7 +240,7 @@ class Membership:
         status = await self._client.call_member(own, STATUS, pb.StatusRequest())
         return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 
-    async def make_room(self) -> None:
+    async def free_space(self) -> None:
         """Free space in etcd's database by compacting its history and defragmenting it, and then allow writes again."""
         answer = await self._client.call(RANGE, pb.RangeRequest(key=b"/", count_only=True), repeatable=True)
         request = pb.CompactionRequest(revision=answer.header.revision, physical=True)
@@ -254,7 +254,7 @@ class Membership:
         for member in sorted(await self.status(), key=lambda m: m.leader):
             if member.endpoint and member.reachable:
                 await self._client.call_member(
-                    member.endpoint, DEFRAGMENT, pb.DefragmentRequest(), _DEFRAGMENT_TIME
+                    member.endpoint, DEFRAGMENT, pb.DefragmentRequest(), _DEFRAGMENT_TIMEOUT
                 )
         for member_id, alarm in (await self.alarms()).items():
             if alarm == "NOSPACE":

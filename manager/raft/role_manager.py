@@ -17,11 +17,11 @@ from manager.raft.roles import (
     Promote,
     Remove,
     Step,
-    introduced,
+    check_address_free,
+    existing_member,
     next_step,
-    place,
-    refuse_taken,
     versions,
+    with_addresses,
     with_health,
 )
 from manager.raft.versions import check_group
@@ -36,18 +36,18 @@ log = logging.getLogger(__name__)
 
 _JOIN_WAIT = 4.0
 """Seconds that a join request waits for the group to be ready. The caller then retries."""
-TEND_PERIOD = 2.0
-LONE_PERIOD = 60.0
+CHECK_PERIOD = 2.0
+SINGLE_MANAGER_PERIOD = 60.0
 """Seconds between membership checks while the cluster has a single manager. They can be rare, because that manager is
 healthy if it is the leader, and all joins go through it."""
-LEARNER_TIME = 30.0
+LEARNER_TIMEOUT = 30.0
 """Seconds that a new non-voting member (learner) has to start. After that it is removed, so that other managers can
 join."""
 _RETRY = 0.3
 
 
-async def _ignore_alone(alone: bool) -> None:
-    """The default `alone` callback, which does nothing."""
+async def _ignore_single_manager(single_manager: bool) -> None:
+    """The default `single_manager` callback, which does nothing."""
 
 
 class Resign(Exception):
@@ -68,28 +68,28 @@ class RoleManager:
         clock: Clock,
         *,
         own: str = "",
-        alone: Callable[[bool], Awaitable[None]] = _ignore_alone,
-        period: float = TEND_PERIOD,
+        on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
+        period: float = CHECK_PERIOD,
     ) -> None:
         """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
         store's encryption keys. `own` is the leader's node id. If the leader itself must be removed, `run` raises
-        Resign; if `own` is "", the leader removes itself instead. `alone` is called when this becomes the only manager,
-        and before another one is added."""
+        Resign; if `own` is "", the leader removes itself instead. `on_single_manager` is called when this becomes the
+        only manager, and before another one is added."""
         self._membership = membership
         self._nodes = nodes
         self._write = write
         self._seal_keys = seal_keys
         self._clock = clock
         self._own = own
-        self._alone = alone
-        self._reported_alone: bool | None = False
-        """The last value passed to the `alone` callback, or None if that call may have failed."""
+        self._on_single_manager = on_single_manager
+        self._reported_single: bool | None = False
+        """The last value passed to the `on_single_manager` callback, or None if that call may have failed."""
         self._period = period
         self._joiners: dict[str, Joiner] = {}
         """The managers that are waiting to join, by node id."""
         self._learners: dict[str, float] = {}
         """The monotonic time at which each non-voting member (learner) was first seen."""
-        self._why = ""
+        self._wait_reason = ""
         """Why the next change of Raft membership has to wait."""
         self._wakeup = asyncio.Event()
         self._checked = asyncio.Event()
@@ -114,12 +114,12 @@ class RoleManager:
         self._wakeup.set()
         try:
             async with asyncio.timeout(_JOIN_WAIT):
-                while (answer := await self._place(joiner)) is None:
+                while (answer := await self._join_response(joiner)) is None:
                     await self._checked.wait()
                 return answer
         except TimeoutError:
             raise Unavailable(
-                self._why or "waiting for the managers to add this node as a Raft member"
+                self._wait_reason or "waiting for the managers to add this node as a Raft member"
             ) from None
         finally:
             if self._joiners.get(joiner.node_id) is joiner:
@@ -130,18 +130,18 @@ class RoleManager:
         names = {node.id: node.description.hostname for node in await self._nodes()}
         return names.get(node_id) or node_id
 
-    async def _place(self, joiner: Joiner) -> JoinRaftResponse | None:
+    async def _join_response(self, joiner: Joiner) -> JoinRaftResponse | None:
         records = await self._nodes()
         if not any(node.id == joiner.node_id and node.spec.role == "manager" for node in records):
             raise PermissionDenied(
                 f"node {joiner.node_id} does not have the manager role, so it cannot join the Raft group"
             )
         members = await self._membership.members()
-        refuse_taken(joiner, members, records)
-        found = place(joiner, members)
+        check_address_free(joiner, members, records)
+        found = existing_member(joiner, members)
         if found is None:
             return None
-        if changed := introduced(records, joiner):
+        if changed := with_addresses(records, joiner):
             await self._write(changed)
         cluster = plan(found.id, joiner.node_id, members).initial_cluster
         return JoinRaftResponse(
@@ -152,7 +152,7 @@ class RoleManager:
 
     # ------------------------------------------------------------------------------------------- the loop
 
-    def noticed(self) -> None:
+    def check_soon(self) -> None:
         """Trigger an immediate check of the Raft membership, because a node's role may have changed."""
         self._wakeup.set()
 
@@ -161,7 +161,7 @@ class RoleManager:
             self._wakeup.clear()
             pause = self._period
             try:
-                pause = await self._tend(await self._nodes())
+                pause = await self._reconcile(await self._nodes())
             except (Unavailable, Conflict) as error:
                 log.warning("cannot check the managers' health: %s", error)
             finally:
@@ -169,14 +169,14 @@ class RoleManager:
                 checked.set()
             await within(pause, self._wakeup.wait())
 
-    async def _tend(self, records: Sequence[Node]) -> float:
+    async def _reconcile(self, records: Sequence[Node]) -> float:
         """Check the Raft membership against the node records, and make at most one change. Returns the seconds until
         the next check."""
         members = await self._membership.status()
         step = self._step(records, members)
         done = False
         if step is not None and step == self._step(await self._nodes(), members):
-            done = await self._take(step, members)
+            done = await self._apply(step, members)
             members = await self._membership.status() if done else members
         changed = with_health(await self._nodes(), members)
         if changed:
@@ -187,28 +187,28 @@ class RoleManager:
             return min(self._period, _RETRY)
         if changed or len(members) != 1 or not members[0].reachable:
             return self._period
-        await self._report_alone(alone=True)
-        return LONE_PERIOD
+        await self._report_single_manager(single_manager=True)
+        return SINGLE_MANAGER_PERIOD
 
-    async def _report_alone(self, *, alone: bool) -> None:
-        if alone != self._reported_alone:
-            self._reported_alone = None
-            await self._alone(alone)
-            self._reported_alone = alone
+    async def _report_single_manager(self, *, single_manager: bool) -> None:
+        if single_manager != self._reported_single:
+            self._reported_single = None
+            await self._on_single_manager(single_manager)
+            self._reported_single = single_manager
 
     def _step(self, records: Sequence[Node], members: Sequence[MemberState]) -> Step | None:
         now = self._clock.monotonic()
         self._learners = {m.id: self._learners.get(m.id, now) for m in members if m.learner}
-        late = {id for id, since in self._learners.items() if now - since > LEARNER_TIME}
+        late = {id for id, since in self._learners.items() if now - since > LEARNER_TIMEOUT}
         return next_step(records, members, self._joiners.values(), late)
 
-    async def _take(self, step: Step, members: Sequence[MemberState]) -> bool:
+    async def _apply(self, step: Step, members: Sequence[MemberState]) -> bool:
         """Make one change to the Raft membership. Returns False if the group is not ready for it. Raises Resign if the
         leader itself must be removed."""
         try:
             match step:
                 case Add(joiner):
-                    await self._report_alone(alone=False)
+                    await self._report_single_manager(single_manager=False)
                     await self._membership.add(joiner.node_id, joiner.peer_url)
                     log.info("node %s is joining the managers", joiner.node_id)
                 case Promote(member):
@@ -222,9 +222,9 @@ class RoleManager:
         except NotFound:
             return True  # it was already removed: check again
         except (Unavailable, Conflict) as error:
-            if str(error) != self._why:
+            if str(error) != self._wait_reason:
                 log.info("%s", error)
-            self._why = str(error)
+            self._wait_reason = str(error)
             return False
-        self._why = ""
+        self._wait_reason = ""
         return True

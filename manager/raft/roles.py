@@ -52,7 +52,7 @@ class Remove:
 Step = Add | Promote | Remove
 
 
-def place(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
+def existing_member(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
     """Return the existing etcd member that a joining manager can start as: the member whose data it has on disk, or a
     member at its address that has never started. Returns None if there is neither."""
     for member in members:
@@ -61,7 +61,7 @@ def place(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
     return None
 
 
-def refuse_taken(joiner: Joiner, members: Iterable[MemberState], nodes: Iterable[Node]) -> None:
+def check_address_free(joiner: Joiner, members: Iterable[MemberState], nodes: Iterable[Node]) -> None:
     """Raise Conflict if another manager has the joiner's address."""
     managers = _managers(nodes)
     for member in members:
@@ -124,8 +124,8 @@ def _learner_to_remove(
 
 def _voter_to_remove(members: Sequence[MemberState], managers: set[str]) -> Remove | None:
     """Find a voter to remove, unreachable ones first, because removing those makes the quorum safer."""
-    going = [m for m in members if not m.learner and m.name and m.name not in managers]
-    for member in sorted(going, key=lambda m: m.reachable):
+    removable = [m for m in members if not m.learner and m.name and m.name not in managers]
+    for member in sorted(removable, key=lambda m: m.reachable):
         if keeps_quorum(members, member):
             return Remove(member, "the member's node is not a manager any more")
     return None
@@ -133,8 +133,8 @@ def _voter_to_remove(members: Sequence[MemberState], managers: set[str]) -> Remo
 
 def keeps_quorum(members: Iterable[MemberState], leaving: MemberState) -> bool:
     """Return whether more than half of the remaining voters are reachable."""
-    staying = [m for m in members if not m.learner and m.id != leaving.id]
-    return 2 * sum(m.reachable for m in staying) > len(staying)
+    remaining = [m for m in members if not m.learner and m.id != leaving.id]
+    return 2 * sum(m.reachable for m in remaining) > len(remaining)
 
 
 def _to_promote(members: Sequence[MemberState], managers: set[str]) -> Promote | None:
@@ -146,7 +146,7 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
     """Return the next membership change for the managers that are waiting to join, one at a time. If a manager has lost
     its data, its old member is removed first."""
     for joiner in joiners:
-        if place(joiner, members) is not None:
+        if existing_member(joiner, members) is not None:
             continue
         previous = [m for m in members if m.name == joiner.node_id]
         if previous and not (previous[0].learner or keeps_quorum(members, previous[0])):
@@ -161,7 +161,7 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
 # ---------------------------------------------------------------------------------------- the records
 
 
-def introduced(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
+def with_addresses(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
     """Return the joining manager's node record with its addresses filled in, if the record lacks them. Its agent
     reports them too, but the other managers could be lost before it does."""
     if not joiner.api:

@@ -34,7 +34,7 @@ def _read(text: str) -> Version | None:
     return (int(found[1]), int(found[2]), int(found[3])) if found is not None else None
 
 
-def shown(version: Version) -> str:
+def version_text(version: Version) -> str:
     return ".".join(map(str, version))
 
 
@@ -42,9 +42,9 @@ def check_version(version: Version) -> None:
     """Raise Fatal for a version that is unsupported or can lose data."""
     fix = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
-        raise Fatal(f"etcd {shown(version)} is not safe to use with pyswarm: {why}: {fix}")
+        raise Fatal(f"etcd {version_text(version)} is not safe to use with pyswarm: {why}: {fix}")
     if version >= (4, 0, 0):
-        raise Fatal(f"etcd {shown(version)} is too new for this version of pyswarm: {fix}")
+        raise Fatal(f"etcd {version_text(version)} is too new for this version of pyswarm: {fix}")
 
 
 def check_data(previous: str, version: Version) -> None:
@@ -54,18 +54,18 @@ def check_data(previous: str, version: Version) -> None:
     last = _read(previous) or unknown
     if last[:2] > version[:2]:
         raise Fatal(
-            f"this manager's data is from etcd {shown(last)}, which etcd {shown(version)} cannot read: "
+            f"this manager's data is from etcd {version_text(last)}, which etcd {version_text(version)} cannot read: "
             f"install etcd {last[0]}.{last[1]} again"
         )
     if version >= FIRST_WITHOUT_PEM > last and last < _LEARNERS_KEPT:
         raise Fatal(
-            f"etcd {shown(version)} cannot use data from an etcd before {shown(_LEARNERS_KEPT)}: install "
-            f"{shown(_LEARNERS_KEPT)} or a later 3.5 first, start the manager with it, and then upgrade"
+            f"etcd {version_text(version)} cannot use data from an etcd before {version_text(_LEARNERS_KEPT)}: install "
+            f"{version_text(_LEARNERS_KEPT)} or a later 3.5 first, start the manager with it, and then upgrade"
         )
     if version[1] > last[1] + 1:
         raise Fatal(
-            f"this manager's data is from etcd {shown(last)}, and etcd must be upgraded one minor version at "
-            f"a time: install {last[0]}.{last[1] + 1} before {shown(version)}"
+            f"this manager's data is from etcd {version_text(last)}, and etcd must be upgraded one minor version at "
+            f"a time: install {last[0]}.{last[1] + 1} before {version_text(version)}"
         )
 
 
@@ -73,15 +73,15 @@ def check_group(name: str, version: str, managers: Mapping[str, str]) -> None:
     """Raise Conflict if a machine with this etcd version cannot join the `managers` (name -> version). Unknown versions
     ("") are ignored."""
     own = _read(version)
-    theirs = {each: found for each, text in managers.items() if (found := _read(text)) is not None}
-    if own is None or not theirs:
+    known = {each: found for each, text in managers.items() if (found := _read(text)) is not None}
+    if own is None or not known:
         return
-    oldest = min(theirs.values())
+    oldest = min(known.values())
     if oldest[:2] <= own[:2] <= (oldest[0], oldest[1] + 1):
         return
-    with_versions = ", ".join(f"{each}: {shown(theirs[each])}" for each in sorted(theirs))
+    with_versions = ", ".join(f"{each}: {version_text(known[each])}" for each in sorted(known))
     wanted = f"{oldest[0]}.{oldest[1]}"
     raise Conflict(
-        f"{name} has etcd {shown(own)}, which is incompatible with the managers' etcd versions "
+        f"{name} has etcd {version_text(own)}, which is incompatible with the managers' etcd versions "
         f"({with_versions}): install etcd {wanted} on {name}, or join it as a worker"
     )

@@ -22,7 +22,7 @@ from pyswarm.transport.rpc import Stub, channel
 log = logging.getLogger(__name__)
 
 ANY_ADDRESS = "0.0.0.0"
-ASK_TIMEOUT = 10.0
+CALL_TIMEOUT = 10.0
 JOIN_RETRY = 1.0
 """Seconds between attempts when the other managers refuse the join."""
 
@@ -33,14 +33,14 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
         name=config.node_id,
         directory=config.state / "etcd",
         address=config.advertise_addr,
-        listen_address=_etcd_listens(config),
+        listen_address=_etcd_listen_address(config),
         client_port=config.ports.etcd_client,
         peer_port=config.ports.etcd_peer,
         key_file=config.run / "manager" / "etcd.key",
     )
 
 
-def _etcd_listens(config: NodeConfig) -> str:
+def _etcd_listen_address(config: NodeConfig) -> str:
     """Return the address that etcd listens on besides loopback: only the node's advertised address, unless the machine
     does not have that address itself (NAT)."""
     if config.listen_addr != ANY_ADDRESS:
@@ -53,7 +53,7 @@ def _etcd_listens(config: NodeConfig) -> str:
     return config.advertise_addr
 
 
-def others(config: NodeConfig) -> list[str]:
+def other_managers(config: NodeConfig) -> list[str]:
     """Return the last known API addresses of the other managers."""
     return [address for address in config.managers if address != config.api_address]
 
@@ -61,19 +61,19 @@ def others(config: NodeConfig) -> list[str]:
 def has_others(config: NodeConfig) -> bool:
     """Return whether the agent currently knows of other managers."""
     try:
-        return bool(others(nodeconfig.load(config.state)))
+        return bool(other_managers(nodeconfig.load(config.state)))
     except PyswarmError:  # the file is damaged, so assume that there are
         return True
 
 
-def ask(config: NodeConfig) -> joining.Ask:
+def manager_caller(config: NodeConfig) -> joining.CallManager:
     """Return a function that sends an API call to the other managers that this node last knew, trying each until one
     responds."""
 
     async def call(method: str, request: object) -> Any:
         reason = Unavailable("this node does not know the address of any other manager")
-        for address in others(nodeconfig.load(config.state)):
-            stub = Stub(channel(f"ipv4:{address}", tls=node_tls(config)), ASK_TIMEOUT)
+        for address in other_managers(nodeconfig.load(config.state)):
+            stub = Stub(channel(f"ipv4:{address}", tls=node_tls(config)), CALL_TIMEOUT)
             try:
                 return await stub.unary(method, request)
             except Unavailable as error:
@@ -90,12 +90,12 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     already a member or starts a new cluster. Retries for as long as the other managers refuse; if the node was demoted
     meanwhile, its agent stops this process."""
     member = etcd_config(config)
-    if joining.begun(member) or bootstrap.is_first(config.state):
+    if joining.is_initialized(member) or bootstrap.is_first(config.state):
         return None
     (config.state / SEAL_KEY).parent.mkdir(mode=0o700, exist_ok=True)
     kept: list[Sealer] = []
 
-    def keep(answer: JoinRaftResponse) -> None:
+    def save_response(answer: JoinRaftResponse) -> None:
         sealer = Sealer(*answer.seal_keys)
         sealer.save(config.state / SEAL_KEY)
         kept.append(sealer)
@@ -104,7 +104,9 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     addresses = config.join_address, config.api_address
     while True:
         try:
-            process = await joining.join(member, lambda: node_tls(config), ask(config), keep, addresses)
+            process = await joining.join(
+                member, lambda: node_tls(config), manager_caller(config), save_response, addresses
+            )
             return process, kept[-1]
         except (PermissionDenied, Conflict) as error:
             if str(error) != last_error:

@@ -30,12 +30,12 @@ from pyswarm.status.revisions import in_progress, recorded_stack
 
 log = logging.getLogger(__name__)
 
-RETRY, PATIENCE = 60.0, 2
-"""A failed check is repeated after at most `RETRY` seconds. Its error is shown after `PATIENCE` retries."""
-PAUSE = 1.0
+RETRY_DELAY, SILENT_RETRIES = 60.0, 2
+"""A failed check is repeated after at most `RETRY_DELAY` seconds. Its error is shown after `SILENT_RETRIES` retries."""
+MIN_ROUND_INTERVAL = 1.0
 """The minimum number of seconds between two rounds of checks."""
 MAX_REJECTED = 100
-CHECKS = 16
+MAX_CHECKS = 16
 """The most stacks whose tags are checked at the same time."""
 
 
@@ -53,7 +53,7 @@ def _watched(view: View) -> list[Service]:
     ]
 
 
-def _undone(view: View, service: Service) -> Iterator[str]:
+def _rejected_images(view: View, service: Service) -> Iterator[str]:
     """Yield the images that a failed revision introduced, and those that a rollback replaced."""
     for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
         if revision.state == "failed" and service.spec.name in revision.changed:
@@ -69,7 +69,7 @@ def watch_of(view: View, service: Service) -> ImageWatch:
     """Return the service's `ImageWatch`, updated with the digests that have failed or were rolled back. They stay
     rejected after their revisions have left the history, until a user deploys them again."""
     watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
-    undone = (each for each in _undone(view, service) if _tag(each) == _tag(running))
+    undone = (each for each in _rejected_images(view, service) if _tag(each) == _tag(running))
     rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]
     return replace(watch, rejected=tuple(rejected[-MAX_REJECTED:]))
 
@@ -81,7 +81,7 @@ def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
     return changed, [each for each in view.all(ImageWatch) if view.get(Service, each.id) is None]
 
 
-def _renew_records(tx: Transaction) -> None:
+def _refresh_records(tx: Transaction) -> None:
     changed, removed = _outdated(tx.view)
     for watch in changed:
         tx.put(watch)
@@ -114,12 +114,14 @@ class ImageUpdater:
                     wait = await self._round()
                 except (Unavailable, Conflict) as error:
                     log.warning("image updates could not be stored: %s", error)
-                    wait = RETRY
+                    wait = RETRY_DELAY
                 except Exception:  # an unexpected response from a registry must not stop the leader
                     log.exception("checking for new images failed unexpectedly")
-                    wait = RETRY
-                await asyncio.sleep(PAUSE)
-                await within(max(0.0, wait - PAUSE) if wait < math.inf else None, self._changed.wait())
+                    wait = RETRY_DELAY
+                await asyncio.sleep(MIN_ROUND_INTERVAL)
+                await within(
+                    max(0.0, wait - MIN_ROUND_INTERVAL) if wait < math.inf else None, self._changed.wait()
+                )
         finally:
             self.controller.unobserve(self._observe)
 
@@ -132,13 +134,16 @@ class ImageUpdater:
             self._changed.set()
 
     def _due_at(self, service: Service) -> float:
-        every, retrying = service.spec.auto_update or RETRY, 0 < self._failures.get(service.id, 0) <= PATIENCE
-        return self._checked.get(service.id, -math.inf) + (min(every, RETRY) if retrying else every)
+        every, retrying = (
+            service.spec.auto_update or RETRY_DELAY,
+            0 < self._failures.get(service.id, 0) <= SILENT_RETRIES,
+        )
+        return self._checked.get(service.id, -math.inf) + (min(every, RETRY_DELAY) if retrying else every)
 
     async def _round(self) -> float:
         """Check the tags that are due, and return the seconds until the next one is."""
         if any(await self.controller.read(_outdated)):
-            await self.controller.submit(_renew_records)
+            await self.controller.submit(_refresh_records)
         watched, services = await self.controller.read(
             lambda view: ({s.id for s in _watched(view)}, _checkable(view))
         )
@@ -149,13 +154,13 @@ class ImageUpdater:
             if self._due_at(service) <= now:
                 self._checked[service.id] = now
                 stacks.setdefault(recorded_stack(service.spec), []).append(service)
-        turns = asyncio.Semaphore(CHECKS)
+        semaphore = asyncio.Semaphore(MAX_CHECKS)
 
-        async def in_turn(stack: str) -> None:
-            async with turns:
+        async def check_limited(stack: str) -> None:
+            async with semaphore:
                 await self._check(stack, stacks[stack])
 
-        await asyncio.gather(*map(in_turn, stacks))
+        await asyncio.gather(*map(check_limited, stacks))
         return min(map(self._due_at, services), default=math.inf) - self.clock.monotonic()
 
     async def _check(self, stack: str, services: Sequence[Service]) -> None:
@@ -177,11 +182,14 @@ class ImageUpdater:
         for id, error in errors.items():
             self._failures[id] = self._failures.get(id, 0) + 1 if error else 0
             stored = await self.controller.read(lambda view, id=id: view.get(ImageWatch, id))
-            if error[:1000] != (stored.trouble if stored else "") and not 0 < self._failures[id] <= PATIENCE:
+            if (
+                error[:1000] != (stored.trouble if stored else "")
+                and not 0 < self._failures[id] <= SILENT_RETRIES
+            ):
                 log.warning(
                     "checking a service of stack %s for a new image: %s", stack, error or "it works again"
                 )
-                await self.controller.submit(partial(_note_trouble, id, error[:1000]))
+                await self.controller.submit(partial(_record_error, id, error[:1000]))
 
     def _update(self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction) -> None:
         specs: list[ServiceSpec] = []
@@ -202,5 +210,5 @@ class ImageUpdater:
             deploys.deploy(tx, self.builder, request, Access())
 
 
-def _note_trouble(id: str, error: str, tx: Transaction) -> None:
+def _record_error(id: str, error: str, tx: Transaction) -> None:
     tx.put(replace(tx.view.get(ImageWatch, id) or ImageWatch(id=id), trouble=error))

@@ -64,7 +64,7 @@ def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_Fi
     return tuple(replace(each, meta=Meta(), spec=replace(each.spec, data=b"")) for each in found)
 
 
-def essence(spec: ServiceSpec) -> ServiceSpec:
+def comparable_spec(spec: ServiceSpec) -> ServiceSpec:
     """Return the spec without the fields that scaling, stopping and restarting change, which make no new revision."""
     task = replace(spec.task, force_update=0)
     return replace(spec, task=task, mode=replace(spec.mode, replicas=0), stopped=False)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 
 from manager.control.auth.rbac import Access, stack_of
-from manager.control.desired import StillThere, with_login
+from manager.control.desired import RemovalPending, with_login
 from manager.control.stacks import Builder, remove_unused_networks
 from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
@@ -76,7 +76,7 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
         pre_deploy=pre_deploy.due(tx.changes[mark:], content.services),
     )
     if revision.pre_deploy:
-        access.judge(tx.view, tx.changes[mark:])
+        access.authorize(tx.view, tx.changes[mark:])
         _keep_only_new_resources(tx, mark)
         revision = history.record(tx, builder, replace(revision, state="pre_deploy"), content)
         revision = pre_deploy.start(tx, revision, content.services)
@@ -93,8 +93,10 @@ def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSp
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
     stack = spec.labels.get(STACK_LABEL)
-    had = (builder.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack)
-    if kept is None or stack_of(kept) != stack or builder.content(kept) not in had:
+    past_values = (
+        builder.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack
+    )
+    if kept is None or stack_of(kept) != stack or builder.content(kept) not in past_values:
         raise Invalid(
             f"secret {spec.name}: its file holds the placeholder that `stack export` writes, and this stack has no "
             "such secret: put the secret's value in the file"
@@ -183,7 +185,7 @@ def _summary(revision: StackRevision) -> StackRevision:
 def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access: Access) -> DeployResponse:
     """Restore a revision (for 0, the last one that worked) as a new revision."""
     _refuse_during_pre_deploy(tx.view, stack)
-    target = find(tx.view, stack, number) if number else _last_that_worked(tx.view, stack)
+    target = find(tx.view, stack, number) if number else _last_successful(tx.view, stack)
     if not target.applied_at:
         raise Invalid(
             f"stack {stack}: revision {target.number} never ran, because its pre_deploy command failed: deploy its "
@@ -226,7 +228,7 @@ def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
             tx.put(replace(service, in_canary=False, update_status=status))
 
 
-def _last_that_worked(view: View, stack: str) -> StackRevision:
+def _last_successful(view: View, stack: str) -> StackRevision:
     revisions = view.revisions(stack)
     if not revisions:
         raise NotFound(f"no such stack: {stack}")
@@ -284,8 +286,8 @@ def conclude(
     tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
 ) -> None:
     """Record the outcome of a revision's rollout or `pre_deploy` command, and start what follows: the next command, the
-    rollout or an automatic rollback. That needs the current permissions of the revision's `author`. Raises StillThere
-    if it must wait until an object has been removed."""
+    rollout or an automatic rollback. That needs the current permissions of the revision's `author`. Raises
+    RemovalPending if it must wait until an object has been removed."""
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")
@@ -302,9 +304,9 @@ def conclude(
         if refusal is not None:
             tx.put(replace(ended, rollback_refusal=refusal))
             return
-        back = tx.view.revisions(revision.stack)[-1]
-        tx.put(replace(ended, rolled_back_by=back.number))
-        tx.put(replace(back, reported=True))  # the failed revision's notification covers it
+        rollback_revision = tx.view.revisions(revision.stack)[-1]
+        tx.put(replace(ended, rolled_back_by=rollback_revision.number))
+        tx.put(replace(rollback_revision, reported=True))  # the failed revision's notification covers it
 
 
 def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
@@ -331,8 +333,8 @@ def _attempt(
         access = author()
         tx.by = access.name
         step(access)
-        access.judge(tx.view, tx.changes[mark:])
-    except StillThere:
+        access.authorize(tx.view, tx.changes[mark:])
+    except RemovalPending:
         raise
     except PyswarmError as error:
         tx.undo(mark)

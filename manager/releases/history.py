@@ -15,7 +15,7 @@ from pyswarm.api import RevisionContent
 from pyswarm.objects import GitSource, Service, StackRevision
 from pyswarm.status.revisions import current, recorded_stack
 
-SAME_DEPLOY = 30.0
+SAME_DEPLOY_WINDOW = 30.0
 """Docker's client deploys a stack one service at a time. Changes to different services by one user, at most this many
 seconds apart, make one revision."""
 
@@ -51,8 +51,8 @@ def _trim(tx: Transaction, stack: str) -> None:
     """Delete the oldest revisions beyond the limit. However many deploys fail, the current revision and the last one
     that worked stay."""
     history = tx.view.revisions(stack)
-    worked = next((each for each in reversed(history) if each.state == "succeeded"), None)
-    kept = {each.id for each in (history[-1], current(history), worked) if each is not None}
+    last_successful = next((each for each in reversed(history) if each.state == "succeeded"), None)
+    kept = {each.id for each in (history[-1], current(history), last_successful) if each is not None}
     excess = max(0, len(history) - tx.view.settings.stack_history_limit)
     for revision in [each for each in history if each.id not in kept][:excess]:
         tx.delete(revision)
@@ -72,7 +72,7 @@ def _changed_services(change: Changed) -> Iterable[tuple[str, str]]:
     """Return the stack and name of the service before and after a change that a revision must record."""
     specs = [each.spec for each in change.of(Service) if each is not None and not each.pending_delete]
     found = [(stack, spec.name) for spec in specs if (stack := recorded_stack(spec))]
-    if found and len(specs) == 2 and contents.essence(specs[0]) == contents.essence(specs[1]):
+    if found and len(specs) == 2 and contents.comparable_spec(specs[0]) == contents.comparable_spec(specs[1]):
         return ()
     return found
 
@@ -81,16 +81,16 @@ def _record_change(tx: Transaction, builder: Builder, stack: str, services: set[
     history = tx.view.revisions(stack)
     last = history[-1] if history else None
     if last is not None and last.state == "pre_deploy":
-        return  # the waiting revision is about to replace these specs
+        return  # the pending revision is about to replace these specs
     content = contents.snapshot(tx.view, stack)
     if not content.services:
         for revision in history:
             tx.delete(revision)
         if (source := tx.view.get(GitSource, stack)) is not None and source.settings.follow:
-            # This is how Docker's client removes a stack, which the next commit must not bring back
+            # Docker's client removes a stack one service at a time. The next git commit must not deploy it again.
             tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
         return
-    revision = _of_running(tx, stack, content)
+    revision = _revision_of_running(tx, stack, content)
     revision = replace(revision, trigger="service", author=tx.by, changed=tuple(sorted(services)))
     if last is None or not _continues(last, revision):
         record(tx, builder, revision, content)
@@ -103,7 +103,7 @@ def _record_change(tx: Transaction, builder: Builder, stack: str, services: set[
 def _continues(last: StackRevision, new: StackRevision) -> bool:
     return (
         (last.trigger, last.author) == (new.trigger, new.author)
-        and new.applied_at - last.applied_at <= SAME_DEPLOY
+        and new.applied_at - last.applied_at <= SAME_DEPLOY_WINDOW
         and not set(last.changed) & set(new.changed)
     )
 
@@ -116,16 +116,18 @@ def unrecorded(builder: Builder, history: list[StackRevision], running: Revision
     if history[-1].state != "succeeded":
         return False
     recorded = contents.unpack(builder, history[-1].content).services
-    return list(map(contents.essence, recorded)) != list(map(contents.essence, running.services))
+    return list(map(contents.comparable_spec, recorded)) != list(
+        map(contents.comparable_spec, running.services)
+    )
 
 
 def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
     """Record the stack's running services as a revision, unless the newest revision already matches them."""
     running = contents.snapshot(tx.view, stack)
     if unrecorded(builder, tx.view.revisions(stack), running):
-        record(tx, builder, _of_running(tx, stack, running), running)
+        record(tx, builder, _revision_of_running(tx, stack, running), running)
 
 
-def _of_running(tx: Transaction, stack: str, running: RevisionContent) -> StackRevision:
+def _revision_of_running(tx: Transaction, stack: str, running: RevisionContent) -> StackRevision:
     services = tuple(spec.name for spec in running.services)
     return StackRevision(id="", stack=stack, trigger="existing", services=services, applied_at=tx.now)

@@ -26,9 +26,9 @@ class Outcome:
 def decide(view: View, revision: StackRevision, now: float, deadline: ProgressDeadline) -> Outcome | None:
     """Return the outcome of the revision's `pre_deploy` command or rollout, or None while that is still running."""
     if revision.state == "pre_deploy":
-        return _of_command(view, revision, now, deadline)
+        return _command_outcome(view, revision, now, deadline)
     services = _awaited(view, revision)
-    return _of_services(view, revision, services, now, deadline)
+    return _rollout_outcome(view, revision, services, now, deadline)
 
 
 def has_converged(view: View, revision: StackRevision, now: float) -> bool:
@@ -46,14 +46,14 @@ def _awaited(view: View, revision: StackRevision) -> list[Service]:
     return [each for each in found if each is not None and not each.pending_delete]
 
 
-def _of_command(
+def _command_outcome(
     view: View, revision: StackRevision, now: float, deadline: ProgressDeadline
 ) -> Outcome | None:
     service, job = revision.pre_deploy[0], view.get(Service, revision.job)
     if job is None or job.pending_delete:
         return Outcome(reason(Code.PRE_DEPLOY_FAILED, reason(Code.PRE_DEPLOY_CANCELLED), service=service))
     started = filter(None, (view.get(Service, id) for id in revision.started_early))
-    outcome = _of_services(view, revision, [job, *started], now, deadline)
+    outcome = _rollout_outcome(view, revision, [job, *started], now, deadline)
     if outcome is None:
         return None
     task = outcome.task or next((each.id for each in view.tasks_of_service(job.id)), "")
@@ -64,26 +64,26 @@ def _of_command(
     return Outcome(failure and reason(Code.PRE_DEPLOY_FAILED, failure, service=service), task)
 
 
-def _of_services(
+def _rollout_outcome(
     view: View, revision: StackRevision, services: Sequence[Service], now: float, deadline: ProgressDeadline
 ) -> Outcome | None:
     found = _progress(view, revision, services, now)
     if failed := [each for each in found if each.verdict == "failed"]:
         return _failure(failed[0], failed[0].failure or reason(Code.ERROR, detail=failed[0].why))
-    going = [each for each in found if each.verdict == "going"]
+    in_progress = [each for each in found if each.verdict == "going"]
     given_up = deadline.over(found, services, now)
-    if not going:
+    if not in_progress:
         watched = any(_monitored(*each, now) for each in zip(found, services, strict=True))
         return None if watched else Outcome()
     if now < revision.started_at + revision.timeout or not (revision.timeout or given_up):
         return None
-    worst = max(going, key=_blame)
+    worst = max(in_progress, key=_blame_rank)
     cause = next((lag.cause for lag in worst.lagging if lag.cause is not None), None)
     seconds = f"{revision.timeout:g}" if revision.timeout else ""
     return _failure(worst, reason(Code.NOT_CONVERGED, cause, seconds=seconds))
 
 
-def _blame(progress: Progress) -> tuple[bool, bool]:
+def _blame_rank(progress: Progress) -> tuple[bool, bool]:
     """Return a sort key for choosing the service to report: one that is failing ranks above one that waits for it."""
     lagging = progress.lagging
     return any(lag.troubled for lag in lagging), any(lag.needs != "service" for lag in lagging)

@@ -55,7 +55,10 @@ def revision(
     content = replace(
         content,
         services=tuple(map(without_auth, content.services)),
-        configs=tuple(now if now is not None and access.sees(now) else then for then, now in configs),
+        configs=tuple(
+            current if current is not None and access.sees(current) else recorded
+            for recorded, current in configs
+        ),
         sources=sources,
     )
     return GetRevisionResponse(revision=found and replace(found, content=b""), content=content)
@@ -84,6 +87,6 @@ def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets:
 
 def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
     """Add the images of all kept revisions to those that an image prune must keep."""
-    asked = read(PruneImages, command.args)
+    request = read(PruneImages, command.args)
     images = {image for each in view.all(StackRevision) for image in each.images}
-    return replace(command, args=replace(asked, keep=tuple(sorted({*asked.keep, *images}))).arguments())
+    return replace(command, args=replace(request, keep=tuple(sorted({*request.keep, *images}))).arguments())

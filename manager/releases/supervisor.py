@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.control.auth.rbac import access_of
-from manager.control.desired import StillThere
+from manager.control.desired import RemovalPending
 from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -36,7 +36,7 @@ PERIOD = 1.0
 TASKS_PER_SECOND = 2_000
 """A stack with more tasks than this is checked less often, so that it cannot occupy the leader."""
 LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
-"""How much of a task's log a revision keeps, and the seconds to wait for it."""
+"""The most lines and bytes of a task's log that a revision keeps, and the timeout in seconds for fetching them."""
 
 Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
 
@@ -48,7 +48,7 @@ class _Watch:
     step: object
     deadline: ProgressDeadline
     next_check: float = 0.0
-    """On the monotonic clock."""
+    """The monotonic time of the next check."""
 
 
 class RevisionSupervisor:
@@ -59,7 +59,7 @@ class RevisionSupervisor:
         self._logs = logs
         self._changed = asyncio.Event()
         self._watches: dict[str, _Watch] = {}
-        """By stack."""
+        """The timers of each stack's current revision, by stack name."""
 
     async def run(self) -> None:
         """Record the stacks that have no revision yet, then follow revisions until cancelled."""
@@ -106,7 +106,7 @@ class RevisionSupervisor:
         if found is not None:
             revision, outcome = found
             output = await self.last_lines(outcome.task) if outcome.task else ""
-            with suppress(StillThere):  # the next check tries again
+            with suppress(RemovalPending):  # the next check tries again
                 await self._controller.submit(partial(self._conclude, revision, outcome, output))
 
     def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome] | None:

@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import islice
 
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
-from manager.scheduler.volume_affinity import Homes, one_at_a_time
+from manager.scheduler.volume_affinity import Homes, exclusive_volume
 from manager.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
@@ -34,7 +34,7 @@ BUILT_IN_DRIVERS = {
 
 
 @dataclass(frozen=True, slots=True)
-class WantedDevices:
+class DeviceRequirement:
     """A request for devices of one kind, which tasks may share (`gpus`, `reservations.devices`)."""
 
     driver: str
@@ -60,7 +60,7 @@ class Static:
     """Whether the task is on an encrypted network in a cluster with several nodes."""
     devices: tuple[str, ...] = ()
     """The names of the devices that the task needs."""
-    some_devices: tuple[WantedDevices, ...] = ()
+    device_requests: tuple[DeviceRequirement, ...] = ()
     docker_socket: bool = False
     """Whether the task mounts the Docker socket."""
     follows_availability: bool = True
@@ -85,7 +85,7 @@ class Request:
     """The names of all volumes that the task mounts."""
     stopping: frozenset[str] = frozenset()
     """The nodes on which an older task that uses the same exclusive volume is still stopping."""
-    beside: tuple[tuple[str, frozenset[str]], ...] = ()
+    namespace_owners: tuple[tuple[str, frozenset[str]], ...] = ()
     """The services whose namespaces the tasks join (as with `network_mode: service:NAME`), each with the nodes on which
     it runs."""
 
@@ -106,7 +106,7 @@ def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
         volumes=(homes or Homes(view)).of(task),
         uses=volumes_of(task),
         stopping=_stopping(task, view),
-        beside=_namespace_owners(task, view),
+        namespace_owners=_namespace_owners(task, view),
     )
 
 
@@ -128,7 +128,8 @@ def _static(task: Task, view: View) -> Static:
         _encrypted(task, view),
         tuple(device.path_on_host for device in container.devices if is_name(device.path_on_host)),
         tuple(
-            WantedDevices(r.driver, r.count, r.device_ids, r.capabilities) for r in container.device_requests
+            DeviceRequirement(r.driver, r.count, r.device_ids, r.capabilities)
+            for r in container.device_requests
         ),
         bool(docker_socket.mounted(container)),
         standalone.follows_availability(task),
@@ -170,7 +171,7 @@ def _stopping(task: Task, view: View) -> frozenset[str]:
     after the node came back. A task whose desired state is still READY is not restricted, because it is only being
     prepared."""
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
-    if service is None or not one_at_a_time(view, service):
+    if service is None or not exclusive_volume(view, service):
         return frozenset()
     stopped = (t for t in view.tasks_of_slot(task) if not wanted(t))
     return frozenset(t.node_id for t in stopped if holds_resources(t))
@@ -256,14 +257,16 @@ def wireguard(static: Static, node: Node) -> Reason | None:
 
 def devices(static: Static, node: Node) -> Reason | None:
     """Require the node to have the named devices, and enough devices of each requested kind."""
-    there = node.description.devices
+    available = node.description.devices
     for name in static.devices:
-        if name not in there:
+        if name not in available:
             return _refusal(Code.MISSING_DEVICE, device=f"device {name}")
-    for some in static.some_devices:
-        if not _has(node, some):
-            what = some.driver or "/".join(some.capabilities) or "device"
-            return _refusal(Code.MISSING_DEVICE, device=f"{', '.join(some.ids) or max(some.count, 1)} {what}")
+    for request in static.device_requests:
+        if not _has_device(node, request):
+            label = request.driver or "/".join(request.capabilities) or "device"
+            return _refusal(
+                Code.MISSING_DEVICE, device=f"{', '.join(request.ids) or max(request.count, 1)} {label}"
+            )
     return None
 
 
@@ -274,14 +277,14 @@ def socket(static: Static, node: Node) -> Reason | None:
     return None
 
 
-def _has(node: Node, wanted: WantedDevices) -> bool:
-    there = node.description.devices
+def _has_device(node: Node, wanted: DeviceRequirement) -> bool:
+    available = node.description.devices
     if wanted.driver == "cdi":
-        return set(wanted.ids) <= set(there)
-    for kind in dict.fromkeys(map(kind_of, there)):
+        return set(wanted.ids) <= set(available)
+    for kind in dict.fromkeys(map(kind_of, available)):
         if serves(kind, wanted.driver, wanted.capabilities):
             offered = sum(1 for resource in node.description.resources.generic if resource.kind == kind)
-            return offered >= wanted.count and all(f"{kind}={id}" in there for id in wanted.ids)
+            return offered >= wanted.count and all(f"{kind}={id}" in available for id in wanted.ids)
     return False
 
 
@@ -335,11 +338,11 @@ def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None
     return None
 
 
-def beside(request: Request, node: Node, load: Load, own: int) -> Reason | None:
+def shared_namespaces(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """Require the services whose namespaces the task joins (as with `network_mode: service:NAME`) to run on this
     node."""
     del load, own
-    for name, nodes in request.beside:
+    for name, nodes in request.namespace_owners:
         if node.id not in nodes:
             return _refusal(Code.NAMESPACE_OWNER_ELSEWHERE, service=name)
     return None
@@ -383,7 +386,7 @@ def ports(request: Request, node: Node, load: Load, own: int) -> Reason | None:
 
 DYNAMIC: tuple[Callable[[Request, Node, Load, int], Reason | None], ...] = (
     volumes,
-    beside,
+    shared_namespaces,
     resources,
     max_replicas,
     ports,

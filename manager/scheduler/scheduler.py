@@ -71,11 +71,11 @@ class Scheduler:
         before, after = change.of(Task)
         self.usage.note(change.obj.id)
         keys: list[Key] = []
-        if after is not None and is_waiting(after) and not _same_but_status(before, after):
+        if after is not None and is_waiting(after) and not _same_except_status(before, after):
             keys.append(("service", after.service_id))
-        if before is not None and _holds(before) > _holds(after):
+        if before is not None and _occupancy(before) > _occupancy(after):
             keys.append(("node", before.node_id))
-        elif after is not None and _holds(before) < _holds(after):
+        elif after is not None and _occupancy(before) < _occupancy(after):
             keys.append(("taken", after.node_id))
         return keys
 
@@ -116,8 +116,10 @@ class Scheduler:
         groups: dict[tuple[bool, str, object], list[Task]] = {}
         for id, tasks in waiting.items():
             for task in tasks:
-                if not task.node_id and not self._take_over(view, task, plan, now):
-                    groups.setdefault((not _has_made_room(view, task), id, _group(task)), []).append(task)
+                if not task.node_id and not self._assign_to_preflight_node(view, task, plan, now):
+                    groups.setdefault((not _has_freed_capacity(view, task), id, _group(task)), []).append(
+                        task
+                    )
         for (_, id, _), group in sorted(groups.items(), key=lambda item: item[0][0]):
             self._place_group(view, ("service", id), group, plan, now)
         return plan
@@ -165,11 +167,11 @@ class Scheduler:
         elif node is not None:
             self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
 
-    def _take_over(self, view: View, task: Task, plan: Plan, now: float) -> bool:
+    def _assign_to_preflight_node(self, view: View, task: Task, plan: Plan, now: float) -> bool:
         """Try to assign the task to the node that ran its preflight check, which already has its image. Returns whether
         the task fits there."""
-        mates = view.tasks_of_slot(task) if task.rollout else ()
-        node = next((view.node(old.node_id) for old in mates if old.preflight_for == task.id), None)
+        slot_tasks = view.tasks_of_slot(task) if task.rollout else ()
+        node = next((view.node(old.node_id) for old in slot_tasks if old.preflight_for == task.id), None)
         if node is None:
             return False
         request = request_of(task, view, self._homes)
@@ -216,7 +218,7 @@ class Scheduler:
                 why = self._explain(view, request, refused + placer.reasons)
                 for waiting in tasks[number:]:
                     self._wait(waiting, why, key, plan, now)
-                if request.beside:
+                if request.namespace_owners:
                     plan.wake_at(key, now + NAMESPACE_OWNER_CHECK)
                 return
             if self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now) and tasks[number + 1 :]:
@@ -305,17 +307,17 @@ def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
     return Counter(each.node_id for each in old if running(each) and wanted(each))
 
 
-def _has_made_room(view: View, task: Task) -> bool:
+def _has_freed_capacity(view: View, task: Task) -> bool:
     """Return whether an update has stopped an old task to free the resources that this task needs."""
     return task.rollout == "replacing" and not any(running(t) and wanted(t) for t in view.tasks_of_slot(task))
 
 
-def _holds(task: Task | None) -> int:
+def _occupancy(task: Task | None) -> int:
     """Rank how strongly a task occupies its node: 2 if it holds resources and should keep running, 1 if it holds
     resources but is stopping, and otherwise 0."""
     return 1 + wanted(task) if task is not None and holds_resources(task) else 0
 
 
-def _same_but_status(before: Task | None, after: Task) -> bool:
+def _same_except_status(before: Task | None, after: Task) -> bool:
     """Return whether only the task's reason for waiting changed, which is the scheduler's own write."""
     return before is not None and is_waiting(before) and before.node_id == after.node_id

@@ -111,8 +111,8 @@ def is_waiting(task: Task) -> bool:
 def _record(task: Task) -> _Record | None:
     state = task.status.state
     if is_waiting(task):
-        tied = task.node_id or task.slot_volumes or not task.service_id
-        return _Waiting(task.service_id, (task.spec_version, task.id if tied else ""))
+        pinned = task.node_id or task.slot_volumes or not task.service_id
+        return _Waiting(task.service_id, (task.spec_version, task.id if pinned else ""))
     if not task.node_id or state < TaskState.ASSIGNED:
         return None
     if alive(state):
@@ -268,9 +268,9 @@ class Usage:
 
     def _remove_from_order(self, total: int, node_id: str) -> None:
         entry = (total, node_id)
-        place = bisect_left(self._order, entry)
-        assert self._order[place] == entry
-        del self._order[place]
+        position = bisect_left(self._order, entry)
+        assert self._order[position] == entry
+        del self._order[position]
 
     def load(self, node_id: str) -> Load:
         """Return the resources, ports and volumes that the tasks on the node have reserved."""

@@ -45,7 +45,7 @@ class Homes:
         final sync of a volume move."""
         found = ((name, self.record(name)) for name, _ in self._bound(task))
         return tuple(
-            (name, "" if leaving(known) else known.node_id)
+            (name, "" if in_final_sync(known) else known.node_id)
             for name, known in found
             if known is not None and known.node_id
         )
@@ -53,15 +53,15 @@ class Homes:
     def settle(self, task: Task) -> Sequence[Volume]:
         """Return updated records for the task's volumes that have no home node yet, making the task's newly assigned
         node their home."""
-        made = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
-        self._decided.update((record.spec.name, record) for record in made)
-        return made
+        records = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
+        self._decided.update((record.spec.name, record) for record in records)
+        return records
 
     def _bound(self, task: Task) -> Iterable[tuple[str, Mount]]:
         """Yield the task's mounts of volumes that have a home node or will get one."""
         for mount in task.spec.container.mounts:
             name = volume_name(task, mount)
-            if name and (task.slot_volumes or (task.slot and not roams(self.record(name), mount))):
+            if name and (task.slot_volumes or (task.slot and not is_unbound(self.record(name), mount))):
                 yield name, mount
 
     def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
@@ -77,11 +77,11 @@ class Homes:
             return None
         if spread_out(self._view, name, record):
             return replace(record, scattered=True)
-        if not _writes(task.spec, name) and not self._comes_first(task, name):
+        if not _writes(task.spec, name) and not self._reader_may_set_home(task, name):
             return None
         return replace(record, node_id=task.node_id, anywhere=False)
 
-    def _comes_first(self, task: Task, name: str) -> bool:
+    def _reader_may_set_home(self, task: Task, name: str) -> bool:
         """Return whether the node of a task that only reads the volume may become the volume's home node. That saves
         the readers a move when a writer starts. It is not allowed if it would evict other readers, or if a writer could
         not run on that node."""
@@ -106,7 +106,7 @@ class Homes:
         return spec
 
 
-def roams(volume: Volume | None, mount: Mount) -> bool:
+def is_unbound(volume: Volume | None, mount: Mount) -> bool:
     """Return whether tasks that mount the volume may run on any node, each using that node's own data."""
     if volume is not None and volume.spec.per_node is not None:
         return volume.spec.per_node
@@ -116,7 +116,7 @@ def roams(volume: Volume | None, mount: Mount) -> bool:
     return driver is not None and bool(driver.options.get("device") or driver.options.get("type"))
 
 
-def leaving(volume: Volume) -> bool:
+def in_final_sync(volume: Volume) -> bool:
     """Return whether the volume is in the final sync of a move, during which no task may use it."""
     return volume.move is not None and volume.move.phase in ("stopping", "finishing", "finished")
 
@@ -134,13 +134,13 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
     copy = view.hostname(newest.node_id) if newest is not None else ""
     removed = record.removed_home if record is not None else None
     host = removed.hostname if removed is not None and removed.id == node_id else view.hostname(node_id)
-    found_on = "" if view.is_ready(node_id) else _namesake_with(view, host, volume)
+    found_on = "" if view.is_ready(node_id) else _rejoined_home(view, host, volume)
     return reason(
         Code.WAITING_FOR_VOLUME_NODE, refusal, node=host, volume=volume, copy=copy, found_on=found_on
     )
 
 
-def _namesake_with(view: View, host: str, volume: str) -> str:
+def _rejoined_home(view: View, host: str, volume: str) -> str:
     """Return the host name `host` if a ready node with that name has the volume's data, and otherwise "". Such a node
     is probably the volume's lost home node, which has joined again."""
     nodes = (node for node in view.nodes() if node.description.hostname == host and view.is_ready(node.id))
@@ -169,11 +169,11 @@ def _spread(service: Service) -> bool:
     if mode != "replicated":
         return mode == "global"
     ports = (p for p in service.spec.endpoint.ports if p.publish_mode == "host" and p.published_port)
-    most = 1 if any(ports) else limit
-    return 0 < most < service.replicas
+    per_node_limit = 1 if any(ports) else limit
+    return 0 < per_node_limit < service.replicas
 
 
-def one_at_a_time(view: View, service: Service) -> str:
+def exclusive_volume(view: View, service: Service) -> str:
     """Return the name of a volume that only one of the service's tasks may use at a time, or "" if there is none. That
     is a per-slot volume, or a volume that a single-replica service writes to. The replicas of a larger service share
     their volume anyway."""
@@ -183,6 +183,8 @@ def one_at_a_time(view: View, service: Service) -> str:
     for mount in spec.task.container.mounts:
         if mount.type != "volume" or not mount.source:
             continue
-        if spec.volumes_per_slot or not (mount.read_only or roams(view.by_name(Volume, mount.source), mount)):
+        if spec.volumes_per_slot or not (
+            mount.read_only or is_unbound(view.by_name(Volume, mount.source), mount)
+        ):
             return mount.source
     return ""

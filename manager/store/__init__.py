@@ -156,8 +156,8 @@ class Leadership(Protocol):
         """Return whether the store had a single member when last checked."""
         ...
 
-    async def outlast(self, silence: float) -> None:
-        """Change the leadership lease so that it lasts `silence` seconds without renewal (longer in a large store). A
+    async def set_lease_ttl(self, min_ttl: float) -> None:
+        """Change the leadership lease so that it lasts `min_ttl` seconds without renewal (longer in a large store). A
         longer lease is renewed less often, but delays failover. Waits while the store is unreachable. Raises Deposed if
         leadership is lost."""
         ...

@@ -145,10 +145,10 @@ def unpack(data: bytes) -> Backup:
     if not data.startswith(MAGIC):
         raise Invalid("the file is not a pyswarm backup, or was made by a newer version")
     try:
-        whole = zlib.decompress(data[len(MAGIC) :])
+        content = zlib.decompress(data[len(MAGIC) :])
     except zlib.error:
         raise Invalid("the backup is damaged or cut short") from None
-    body, digest = whole[:-_DIGEST], whole[-_DIGEST:]
+    body, digest = content[:-_DIGEST], content[-_DIGEST:]
     if hashlib.sha256(body).digest() != digest:
         raise Invalid("the backup is damaged: its checksum does not match")
     line, _, rest = body.partition(b"\n")

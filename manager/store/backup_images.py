@@ -48,11 +48,11 @@ class _Seal:
         self._number += 1
         return self._nonce + struct.pack(">I", self._number)
 
-    def close(self, piece: bytes) -> bytes:
-        return self._cipher.encrypt(self._next(), piece, FOOTER) if self._cipher is not None else piece
+    def close(self, chunk: bytes) -> bytes:
+        return self._cipher.encrypt(self._next(), chunk, FOOTER) if self._cipher is not None else chunk
 
-    def open(self, piece: bytes) -> bytes:
-        return self._cipher.decrypt(self._next(), piece, FOOTER) if self._cipher is not None else piece
+    def open(self, chunk: bytes) -> bytes:
+        return self._cipher.decrypt(self._next(), chunk, FOOTER) if self._cipher is not None else chunk
 
 
 class Writer:
@@ -77,8 +77,8 @@ class Writer:
     def finish(self) -> None:
         self._put(_LAST)
 
-    def _put(self, piece: bytes) -> None:
-        sealed = self._seal.close(piece)
+    def _put(self, chunk: bytes) -> None:
+        sealed = self._seal.close(chunk)
         self._file.write(struct.pack(">I", len(sealed)) + sealed)
 
 
@@ -105,15 +105,15 @@ def archives(path: Path, passphrase: str) -> Iterator[Archive]:
     with path.open("rb") as file:
         file.seek(length)
         seal = _Seal(passphrase, file.read(_SALT), file.read(_NONCE))
-        while (piece := _read(file, seal))[:1] != _LAST:
-            volume = piece[1:].decode() if piece[:1] == _VOLUME else ""
-            yield Archive(_archive(file, seal, _read(file, seal) if volume else piece), volume)
+        while (chunk := _read(file, seal))[:1] != _LAST:
+            volume = chunk[1:].decode() if chunk[:1] == _VOLUME else ""
+            yield Archive(_archive(file, seal, _read(file, seal) if volume else chunk), volume)
 
 
-def _archive(file: IO[bytes], seal: _Seal, piece: bytes) -> Iterator[bytes]:
-    while piece[:1] == _DATA:
-        yield piece[1:]
-        piece = _read(file, seal)
+def _archive(file: IO[bytes], seal: _Seal, chunk: bytes) -> Iterator[bytes]:
+    while chunk[:1] == _DATA:
+        yield chunk[1:]
+        chunk = _read(file, seal)
 
 
 def _read(file: IO[bytes], seal: _Seal) -> bytes:
@@ -121,9 +121,9 @@ def _read(file: IO[bytes], seal: _Seal) -> bytes:
     size = struct.unpack(">I", head)[0] if len(head) == 4 else 0
     sealed = file.read(size)
     try:
-        piece = seal.open(sealed)
+        chunk = seal.open(sealed)
     except (InvalidTag, ValueError):
-        piece = b""
-    if len(sealed) != size or piece[:1] not in (_VOLUME, _DATA, _END, _LAST):
+        chunk = b""
+    if len(sealed) != size or chunk[:1] not in (_VOLUME, _DATA, _END, _LAST):
         raise Invalid("the backup's images are damaged, or the passphrase is wrong")
-    return piece
+    return chunk

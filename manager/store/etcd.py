@@ -32,10 +32,10 @@ from manager.store.layout import (
     check_bytes,
     check_distinct,
     check_operations,
+    has_name_conflict,
     key_of,
     name_steps,
     name_taken,
-    rivals,
     stale,
 )
 from pyswarm.errors import Fatal, Unavailable
@@ -74,7 +74,7 @@ class EtcdStore:
         self._writes: dict[str, int] = {}
         """How often each of this process's election keys has been written. Commits compare this count, so that a
         delayed commit can be invalidated (see `_settle`)."""
-        self._doubtful: set[str] = set()
+        self._uncertain_terms: set[str] = set()
         """The election keys of leadership terms in which a commit timed out, so that its outcome is unknown."""
         self._election = Election(client, self._keys, self._forget)
 
@@ -151,7 +151,9 @@ class EtcdStore:
     async def commit(self, changes: Sequence[Change], fence: Fence | None = None) -> int:
         check_distinct(changes)
         await self._settle()
-        renamed: Mapping[ObjectKey, str] = await self._stored_names(changes) if rivals(changes) else {}
+        renamed: Mapping[ObjectKey, str] = (
+            await self._stored_names(changes) if has_name_conflict(changes) else {}
+        )
         for _ in range(_ATTEMPTS):
             steps = name_steps(changes, renamed)
             answer = await self._send(self._transaction(changes, steps, fence), fence)
@@ -168,7 +170,7 @@ class EtcdStore:
             return await self._client.call(TXN, request)
         except (Unavailable, asyncio.CancelledError):
             if fence is not None:
-                self._doubtful.add(fence.key)
+                self._uncertain_terms.add(fence.key)
             raise
 
     async def _settle(self) -> None:
@@ -178,7 +180,7 @@ class EtcdStore:
         A transaction can be delayed for seconds (a slow disk, a forwarding follower) after its sender has timed out.
         Every commit by the leader compares the write count of its election key, so writing that key once more rejects
         all delayed transactions."""
-        for key in sorted(self._doubtful):
+        for key in sorted(self._uncertain_terms):
             name = key.encode()
             exists = pb.Compare(key=name, target=pb.Compare.VERSION, result=pb.Compare.GREATER, version=0)
             touch = pb.PutRequest(key=name, ignore_value=True, ignore_lease=True)
@@ -193,7 +195,7 @@ class EtcdStore:
             if answer.succeeded:
                 writes = answer.responses[1].response_range.kvs[0].version
                 self._writes[key] = max(writes, self._writes.get(key, 1))
-            self._doubtful.discard(key)
+            self._uncertain_terms.discard(key)
 
     def _transaction(
         self, changes: Sequence[Change], steps: Sequence[NameStep], fence: Fence | None
@@ -243,11 +245,11 @@ class EtcdStore:
             kv = next(found)
             if kv.mod_revision != change.obj.meta.version:
                 raise stale(change, kv.mod_revision)
-        wrong = [step for step in steps if next(found).value.decode() != step.before]
-        if any(step.before for step in wrong):
+        mismatched = [step for step in steps if next(found).value.decode() != step.before]
+        if any(step.before for step in mismatched):
             return True  # the rename may also free a name that appears taken
-        if wrong:
-            raise name_taken(wrong[0].kind, wrong[0].name, wrong[0].after)
+        if mismatched:
+            raise name_taken(mismatched[0].kind, mismatched[0].name, mismatched[0].after)
         return False
 
     async def _stored_names(self, changes: Sequence[Change]) -> Mapping[ObjectKey, str]:
@@ -292,7 +294,7 @@ class EtcdStore:
 
     def _forget(self, key: str) -> None:
         self._writes.pop(key, None)
-        self._doubtful.discard(key)
+        self._uncertain_terms.discard(key)
 
     async def leader(self) -> str | None:
         return await self._election.leader()

@@ -32,11 +32,11 @@ from pyswarm.errors import (
 from pyswarm.transport.pki import ETCD_NAME
 from pyswarm.transport.rpc import FIXED_WINDOW, TLS
 
-AVOID = 2.0
+AVOID_PERIOD = 2.0
 """Seconds for which a failed endpoint is used only if there is no other."""
-ATTEMPT = 1.5
+ATTEMPT_TIMEOUT = 1.5
 """The timeout in seconds per endpoint for a request that can be retried on another."""
-_DOUBT = 0.4
+_TERM_CHECK_PERIOD = 0.4
 """While a write is slow, the seconds between checks of whether etcd's leader has changed."""
 _METADATA = (("hasleader", "true"),)
 """The gRPC metadata that makes an etcd member reject a call, or end a stream, immediately while it has no leader."""
@@ -126,7 +126,7 @@ def translate(error: grpc.aio.AioRpcError, endpoint: str) -> PyswarmError:
     )
 
 
-async def _replaced(answer: Awaitable[T]) -> T:
+async def _await_response(answer: Awaitable[T]) -> T:
     """Await a call's response. If its channel is closed meanwhile (see `EtcdClient.configure`), gRPC raises
     CancelledError, which this converts to Unavailable so that another endpoint is tried."""
     try:
@@ -140,7 +140,7 @@ async def _replaced(answer: Awaitable[T]) -> T:
         ) from None
 
 
-class _Answer(Protocol):
+class _Response(Protocol):
     """Every etcd response has a header."""
 
     header: pb.ResponseHeader
@@ -149,8 +149,8 @@ class _Answer(Protocol):
 def _options(address: str) -> Sequence[tuple[str, Any]]:
     """Return a channel's options. Keepalive pings are rarer on loopback, where a process exit closes the connection
     anyway and each ping wakes two idle processes."""
-    silence = 12_000 if address.startswith("127.") else 5_000
-    return (*_OPTIONS, ("grpc.keepalive_time_ms", silence))
+    keepalive_ms = 12_000 if address.startswith("127.") else 5_000
+    return (*_OPTIONS, ("grpc.keepalive_time_ms", keepalive_ms))
 
 
 class _Endpoint:
@@ -184,7 +184,7 @@ class _Endpoint:
         return self.channel.get_state(try_to_connect=True) is grpc.ChannelConnectivity.READY
 
     def failed(self) -> None:
-        self.avoid_until = asyncio.get_running_loop().time() + AVOID
+        self.avoid_until = asyncio.get_running_loop().time() + AVOID_PERIOD
 
     async def unary(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
         self.check_open()
@@ -194,8 +194,8 @@ class _Endpoint:
             response_deserializer=call.response.FromString,
         )
         metadata = _METADATA if call.path.startswith(("/etcdserverpb.KV/", "/etcdserverpb.Lease/")) else None
-        answer = cast("ResponseT", await _replaced(method(request, timeout=timeout, metadata=metadata)))
-        self.term = cast("_Answer", answer).header.raft_term or self.term
+        answer = cast("ResponseT", await _await_response(method(request, timeout=timeout, metadata=metadata)))
+        self.term = cast("_Response", answer).header.raft_term or self.term
         return answer
 
     async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
@@ -208,8 +208,8 @@ class _Endpoint:
         async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
             strikes = 0
             while not sending.done() and strikes < 2:
-                await until_first(sending, timeout=_DOUBT)
-                if not sending.done() and await self._lost(term):
+                await until_first(sending, timeout=_TERM_CHECK_PERIOD)
+                if not sending.done() and await self._may_be_lost(term):
                     strikes += 1
             if not sending.done():
                 raise Unavailable(
@@ -217,11 +217,11 @@ class _Endpoint:
                 )
             return sending.result()
 
-    async def _lost(self, term: int) -> bool:
+    async def _may_be_lost(self, term: int) -> bool:
         """Return whether a write that was sent during this Raft term may have been lost, because the term has changed
         or the member does not respond."""
         try:
-            status = await self.unary(STATUS, pb.StatusRequest(), _DOUBT)
+            status = await self.unary(STATUS, pb.StatusRequest(), _TERM_CHECK_PERIOD)
         except (grpc.aio.AioRpcError, Unavailable):
             return True
         return status.leader == 0 or status.raftTerm != (term or status.raftTerm)
@@ -310,7 +310,7 @@ class EtcdClient:
         *,
         repeatable: bool = False,
         timeout: float | None = None,
-        attempt: float = ATTEMPT,
+        attempt: float = ATTEMPT_TIMEOUT,
     ) -> ResponseT:
         """Send a request and return the response, or raise the translated error. A `repeatable` request goes to the
         next endpoint after a failure or `attempt` seconds. Any other is resent only if it was rejected before being
@@ -321,7 +321,7 @@ class EtcdClient:
                 return endpoint.unary(call, request, min(left, attempt))
             return endpoint.write(call, request, left)
 
-        return await self._sent(send, repeatable, timeout)
+        return await self._send_with_failover(send, repeatable, timeout)
 
     def one_member(self) -> bool:
         return len(self._addresses) == 1
@@ -338,12 +338,12 @@ class EtcdClient:
 
         async def ask(endpoint: _Endpoint, left: float) -> pb.RangeResponse:
             # This is the only read-only request that goes through the Raft log.
-            await endpoint.unary(ALARM, pb.AlarmRequest(), min(left, ATTEMPT))
-            return await endpoint.unary(RANGE, applied, min(left, ATTEMPT))
+            await endpoint.unary(ALARM, pb.AlarmRequest(), min(left, ATTEMPT_TIMEOUT))
+            return await endpoint.unary(RANGE, applied, min(left, ATTEMPT_TIMEOUT))
 
-        return await self._sent(ask, True, None)
+        return await self._send_with_failover(ask, True, None)
 
-    async def _sent(
+    async def _send_with_failover(
         self, send: Callable[[_Endpoint, float], Awaitable[T]], repeatable: bool, timeout: float | None
     ) -> T:
         loop = asyncio.get_running_loop()
@@ -392,16 +392,16 @@ class EtcdClient:
             return await self.call_member(address, STATUS, pb.StatusRequest(), timeout)
         return None
 
-    async def follows(self, address: str) -> bool:
+    async def has_leader(self, address: str) -> bool:
         """Return whether the member knows a leader."""
         status = await self.status(address)
         return status is not None and bool(status.leader)
 
-    def keep_alive(self, lease: int, ttl: float, asked: float, lost: Callable[[], None]) -> Renewals:
+    def keep_alive(self, lease: int, ttl: float, requested_at: float, lost: Callable[[], None]) -> Renewals:
         """Renew a lease of `ttl` seconds from a separate thread, and return the renewer, which the caller must close.
-        `asked` is the monotonic time at which the lease was requested. `lost` is called if the lease is gone or could
-        not be renewed in time."""
-        return Renewals(lease, ttl, asked, self._connected, LEASE_KEEP_ALIVE.path, lost)
+        `requested_at` is the monotonic time at which the lease was requested. `lost` is called if the lease is gone or
+        could not be renewed in time."""
+        return Renewals(lease, ttl, requested_at, self._connected, LEASE_KEEP_ALIVE.path, lost)
 
     def _connected(self, attempt: int) -> grpc.Channel:
         """Return a synchronous channel with the current endpoints and certificate."""
@@ -486,11 +486,11 @@ async def _watch_once(
         key=key, range_end=range_end, start_revision=start, progress_notify=True, fragment=True
     )
     call = method(None, metadata=_METADATA)
-    whole: pb.WatchResponse | None = None
+    assembled: pb.WatchResponse | None = None
     try:
-        await _replaced(call.write(pb.WatchRequest(create_request=create)))
+        await _await_response(call.write(pb.WatchRequest(create_request=create)))
         while True:
-            response = await _replaced(call.read())
+            response = await _await_response(call.read())
             if not isinstance(response, pb.WatchResponse):
                 raise Unavailable(f"etcd at {endpoint.address} ended the watch")
             if response.canceled:
@@ -500,13 +500,13 @@ async def _watch_once(
                         f"{response.compact_revision}"
                     )
                 raise Unavailable(f"etcd at {endpoint.address} ended the watch: {response.cancel_reason}")
-            if whole is None:
-                whole = response
+            if assembled is None:
+                assembled = response
             else:
-                whole.events.extend(response.events)
+                assembled.events.extend(response.events)
             if not response.fragment:
-                yield whole
-                whole = None
+                yield assembled
+                assembled = None
     except grpc.aio.AioRpcError as error:
         raise translate(error, endpoint.address) from None
     except asyncio.InvalidStateError:

@@ -20,17 +20,17 @@ from manager.store.etcd_client import LEASE_GRANT, LEASE_REVOKE, RANGE, TXN, Etc
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import (
     Keys,
-    successor,
+    prefix_end,
 )
 from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
 
-_OBJECTS_A_SECOND, _LONGEST_SIZE_LEASE = 1000, 10.0
-"""The leadership lease grows by one second for every `_OBJECTS_A_SECOND` objects in the store, up to
-`_LONGEST_SIZE_LEASE` seconds."""
+_OBJECTS_PER_LEASE_SECOND, _MAX_SIZE_LEASE = 1000, 10.0
+"""The leadership lease grows by one second for every `_OBJECTS_PER_LEASE_SECOND` objects in the store, up to
+`_MAX_SIZE_LEASE` seconds."""
 _SIZE_CHECK = 60.0
 """Seconds between checks of whether the store's size needs a longer lease."""
-_EVICT = 0.4
+_EVICT_TIMEOUT = 0.4
 """The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
 """Seconds between a candidate's attempts while the store cannot be reached."""
@@ -62,8 +62,8 @@ class Election:
             try:
                 fence = await self._win(candidate, lease, until_gone)
                 if fence is not None:
-                    lease.watch_over(self._gone(fence))
-                    lease.tend(self._keep_lease_sized(fence, lease, ttl))
+                    lease.lose_when(self._gone(fence))
+                    lease.run_while_held(self._keep_lease_sized(fence, lease, ttl))
                     yield _EtcdLeadership(fence, lease, self._confirm, self._client)
                     return
             finally:
@@ -78,21 +78,21 @@ class Election:
         start, end = self._keys.range(None)
         request = pb.RangeRequest(key=start, range_end=end, count_only=True)
         found = await self._client.call(RANGE, request, repeatable=True)
-        return min(_LONGEST_SIZE_LEASE, 1.0 + found.count / _OBJECTS_A_SECOND)
+        return min(_MAX_SIZE_LEASE, 1.0 + found.count / _OBJECTS_PER_LEASE_SECOND)
 
-    async def _keep_lease_sized(self, fence: Fence, lease: _Lease, silence: float) -> None:
+    async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
         """Until cancelled, move the election key to a new lease whenever another duration is requested or the store's
-        size needs one. `silence` is the initial duration."""
+        size needs one. `min_ttl` is the initial duration."""
         while True:
-            silence = await lease.next_request(silence, _SIZE_CHECK)
+            min_ttl = await lease.next_request(min_ttl, _SIZE_CHECK)
             try:
-                wanted = max(silence, await self._lease_for_size())
+                wanted = max(min_ttl, await self._lease_for_size())
                 if abs(wanted - lease.ttl) >= 1.0:
                     other = await self._grant(wanted)
                     lease.others.append(other)  # both are renewed until it is known which one holds the key
                     await self._move_key(fence, other)
                     await lease.replaced_by(other)
-                lease.met(silence)
+                lease.acknowledge_request(min_ttl)
             except (Unavailable, NotFound):
                 await asyncio.sleep(_RETRY)
 
@@ -112,10 +112,10 @@ class Election:
                 await asyncio.sleep(_RETRY)
 
     async def _grant(self, ttl: float) -> _Lease:
-        asked = asyncio.get_running_loop().time()
+        requested_at = asyncio.get_running_loop().time()
         seconds = max(1, math.ceil(ttl))
         answer = await self._client.call(LEASE_GRANT, pb.LeaseGrantRequest(TTL=seconds))
-        return _Lease(self._client, answer.ID, float(answer.TTL or seconds), asked)
+        return _Lease(self._client, answer.ID, float(answer.TTL or seconds), requested_at)
 
     async def _supersede(self, candidate: str) -> None:
         """Revoke the lease that a killed earlier process of this candidate left, instead of waiting for it to
@@ -128,7 +128,7 @@ class Election:
         """Return all candidates' keys, the leader's first."""
         request = pb.RangeRequest(
             key=self._keys.election,
-            range_end=successor(self._keys.election),
+            range_end=prefix_end(self._keys.election),
             sort_order=pb.RangeRequest.ASCEND,
             sort_target=pb.RangeRequest.CREATE,
         )
@@ -150,16 +150,16 @@ class Election:
         key = self._keys.candidate(lease)
         while True:
             try:
-                created = await self._enlist(key, candidate, lease)
-                while (ahead := await self._ahead(created)) is not None:
-                    await self._outlast(*ahead, until_gone)
+                created = await self._register(key, candidate, lease)
+                while (predecessor := await self._predecessor(created)) is not None:
+                    await self._wait_for_predecessor(*predecessor, until_gone)
                 return Fence(key.decode(), created)
             except (Unavailable, Compacted):
                 await asyncio.sleep(_RETRY)
             except NotFound:
                 return None
 
-    async def _enlist(self, key: bytes, candidate: str, lease: int) -> int:
+    async def _register(self, key: bytes, candidate: str, lease: int) -> int:
         """Write the candidate's key unless it exists, and return its creation revision."""
         put = pb.PutRequest(key=key, value=candidate.encode(), lease=lease)
         request = pb.TxnRequest(
@@ -172,18 +172,20 @@ class Election:
             return answer.header.revision
         return answer.responses[0].response_range.kvs[0].create_revision
 
-    async def _outlast(self, ahead: pb.KeyValue, revision: int, until_gone: UntilGone | None) -> None:
-        """Wait until the next older election candidate (`ahead`) is gone. If its process is dead, revoke its lease
-        instead of waiting for it to expire."""
-        until_deleted = self._until_deleted(ahead.key, revision)
+    async def _wait_for_predecessor(
+        self, predecessor: pb.KeyValue, revision: int, until_gone: UntilGone | None
+    ) -> None:
+        """Wait until the next older election candidate (`predecessor`) is gone. If its process is dead, revoke its
+        lease instead of waiting for it to expire."""
+        until_deleted = self._until_deleted(predecessor.key, revision)
         if until_gone is None:
             await until_deleted
             return
-        async with run_concurrently(until_deleted, until_gone(ahead.value.decode())) as (deleted, gone):
+        async with run_concurrently(until_deleted, until_gone(predecessor.value.decode())) as (deleted, gone):
             await until_first(deleted, gone)
             if not deleted.done():
                 gone.result()
-                async with run_concurrently(self._evict(ahead.lease)):
+                async with run_concurrently(self._evict(predecessor.lease)):
                     await deleted
             deleted.result()
 
@@ -194,17 +196,17 @@ class Election:
         while True:
             with contextlib.suppress(Unavailable, NotFound):
                 await self._client.call(
-                    LEASE_REVOKE, request, repeatable=True, timeout=_EVICT, attempt=_EVICT
+                    LEASE_REVOKE, request, repeatable=True, timeout=_EVICT_TIMEOUT, attempt=_EVICT_TIMEOUT
                 )
                 return
             await asyncio.sleep(0.05)
 
-    async def _ahead(self, created: int) -> tuple[pb.KeyValue, int] | None:
+    async def _predecessor(self, created: int) -> tuple[pb.KeyValue, int] | None:
         """Return the election candidate that is next in line before the one whose key was created at revision
         `created`, and the store's current revision."""
         request = pb.RangeRequest(
             key=self._keys.election,
-            range_end=successor(self._keys.election),
+            range_end=prefix_end(self._keys.election),
             max_create_revision=created - 1,
             sort_order=pb.RangeRequest.DESCEND,
             sort_target=pb.RangeRequest.CREATE,
@@ -257,7 +259,7 @@ class Election:
         prefix = self._keys.election
         while True:
             try:
-                request = pb.RangeRequest(key=prefix, range_end=successor(prefix))
+                request = pb.RangeRequest(key=prefix, range_end=prefix_end(prefix))
                 answer = await self._client.call(RANGE, request, repeatable=True)
                 candidates = {kv.key: (kv.create_revision, kv.value.decode()) for kv in answer.kvs}
                 async for leader in self._leaders_from(candidates, answer.header.revision + 1):
@@ -276,7 +278,7 @@ class Election:
     ) -> AsyncGenerator[str | None, None]:
         prefix = self._keys.election
         yield min(candidates.values())[1] if candidates else None
-        async with aclosing(self._client.watch(prefix, successor(prefix), start)) as revisions:
+        async with aclosing(self._client.watch(prefix, prefix_end(prefix), start)) as revisions:
             async for _, events in revisions:
                 for event in events:
                     if event.type == pb.Event.DELETE:
@@ -294,8 +296,8 @@ def _created(key: bytes, revision: int) -> pb.Compare:
 class _Lease:
     """A lease that is renewed until it is dropped. `lost` is set if a renewal fails to arrive in time."""
 
-    def __init__(self, client: EtcdClient, id: int, ttl: float, asked: float) -> None:
-        """`asked` is the event loop time at which the lease was requested."""
+    def __init__(self, client: EtcdClient, id: int, ttl: float, requested_at: float) -> None:
+        """`requested_at` is the event loop time at which the lease was requested."""
         self.id = id
         self.lost = asyncio.Event()
         self.ttl = ttl
@@ -305,24 +307,24 @@ class _Lease:
         self._counts = self
         self._request: tuple[float, asyncio.Future[None]] | None = None
         """A requested lease duration in seconds, and the future of the caller that waits for it."""
-        self._wished = asyncio.Event()
-        self._renewals = client.keep_alive(id, ttl, asked, self.lost.set)
-        self._tended = Background()
+        self._ttl_requested = asyncio.Event()
+        self._renewals = client.keep_alive(id, ttl, requested_at, self.lost.set)
+        self._background = Background()
 
-    def watch_over(self, ending: Coroutine[None, None, object]) -> None:
+    def lose_when(self, ending: Coroutine[None, None, object]) -> None:
         """Treat the lease as lost as soon as the awaitable `ending` returns."""
-        self.tend(self._until(ending))
+        self.run_while_held(self._until(ending))
 
-    def tend(self, work: Coroutine[None, None, None]) -> None:
+    def run_while_held(self, work: Coroutine[None, None, None]) -> None:
         """Run `work` for as long as the lease is held."""
-        self._tended.start(work, f"tend lease {self.id:x}")
+        self._background.start(work, f"tend lease {self.id:x}")
 
-    async def wish(self, silence: float) -> None:
-        """Ask for the leadership lease to last `silence` seconds without renewal, and wait until that is in effect.
+    async def request_ttl(self, min_ttl: float) -> None:
+        """Ask for the leadership lease to last `min_ttl` seconds without renewal, and wait until that is in effect.
         Raises Deposed if leadership is lost. Only one caller at a time."""
         done = asyncio.get_running_loop().create_future()
-        self._request = silence, done
-        self._wished.set()
+        self._request = min_ttl, done
+        self._ttl_requested.set()
         async with run_concurrently(self.lost.wait()) as (lost,):
             await until_first(done, lost)
         if self.lost.is_set():
@@ -331,23 +333,23 @@ class _Lease:
     async def next_request(self, last: float, timeout: float) -> float:
         """Wait for a request to change the lease's duration, and return that duration. Returns `last` if none arrives
         within `timeout` seconds."""
-        await within(timeout, self._wished.wait())
+        await within(timeout, self._ttl_requested.wait())
         return last if self._request is None else self._request[0]
 
-    def met(self, silence: float) -> None:
-        if self._request is not None and self._request[0] == silence:
+    def acknowledge_request(self, min_ttl: float) -> None:
+        if self._request is not None and self._request[0] == min_ttl:
             if not self._request[1].done():
                 self._request[1].set_result(None)
             self._request = None
-            self._wished.clear()
+            self._ttl_requested.clear()
 
     async def replaced_by(self, other: _Lease) -> None:
         """Switch to the lease `other`, and stop renewing the previous one."""
         previous, self._counts, self.ttl = self._counts, other, other.ttl
-        self.watch_over(other.lost.wait())
-        await previous.let_go()
+        self.lose_when(other.lost.wait())
+        await previous.stop_renewing()
 
-    async def let_go(self) -> None:
+    async def stop_renewing(self) -> None:
         """Stop renewing without marking the lease as lost."""
         await self._renewals.close()
 
@@ -359,10 +361,10 @@ class _Lease:
 
     async def drop(self) -> None:
         """Stop renewing the lease."""
-        await self._tended.end()
+        await self._background.end()
         for other in self.others:
             await other.drop()
-        await self.let_go()
+        await self.stop_renewing()
 
 
 class _EtcdLeadership:
@@ -380,21 +382,21 @@ class _EtcdLeadership:
         self.one_member = client.one_member
         self._lease = lease
         self._confirm = confirm
-        self._questions = SingleFlight[int, None]()
+        self._confirmations = SingleFlight[int, None]()
         """The confirmation requests to etcd, keyed by the number of requests sent before each."""
-        self._put = 0
-        self._turn = asyncio.Lock()
+        self._requests_sent = 0
+        self._lock = asyncio.Lock()
 
     async def lost(self) -> None:
         await self._lease.lost.wait()
 
-    async def outlast(self, silence: float) -> None:
-        await self._lease.wish(silence)
+    async def set_lease_ttl(self, min_ttl: float) -> None:
+        await self._lease.request_ttl(min_ttl)
 
     async def confirm(self) -> None:
-        await self._questions.do(self._put, self._ask)
+        await self._confirmations.do(self._requests_sent, self._send_confirmation)
 
-    async def _ask(self) -> None:
-        async with self._turn:
-            self._put += 1
+    async def _send_confirmation(self) -> None:
+        async with self._lock:
+            self._requests_sent += 1
             await self._confirm(self.fence)

@@ -3,7 +3,7 @@
 Leadership depends on a lease of a few seconds. The manager's event loop can be blocked for longer, by loading a large
 state, planning thousands of tasks or an overloaded machine. If the loop renewed the lease, each leader in turn would
 stall and lose it. So a thread renews the lease and only checks that the loop is alive. If the loop does not respond for
-`HUNG` seconds, renewals stop so that another manager takes over."""
+`HUNG_AFTER` seconds, renewals stop so that another manager takes over."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ import grpc
 from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.clock import in_step
 
-HUNG = 15.0
+HUNG_AFTER = 15.0
 """Seconds without a response from the event loop after which renewals stop."""
 
-ASKED = 3.0
+LOOP_CHECK_PERIOD = 3.0
 """Seconds between checks that the event loop is alive."""
 
-SELDOM, LONGEST_PAUSE = 5.0, 10.0
-"""Two limits on the seconds between lease renewals. If the interval is at least `SELDOM`, the gRPC stream is closed
-between renewals, because gRPC polls an open stream five times a second. `LONGEST_PAUSE` is the maximum interval, so
-that the event loop is checked in time."""
+CLOSE_STREAM_INTERVAL, MAX_INTERVAL = 5.0, 10.0
+"""Two limits on the seconds between lease renewals. If the interval is at least `CLOSE_STREAM_INTERVAL`, the gRPC
+stream is closed between renewals, because gRPC polls an open stream five times a second. `MAX_INTERVAL` is the maximum
+interval, so that the event loop is checked in time."""
 
 Connect = Callable[[int], grpc.Channel]
 """A function that returns a channel to an etcd endpoint. Its argument counts the attempts, so that each attempt uses
@@ -45,18 +45,24 @@ class Renewals:
     leader's writes."""
 
     def __init__(
-        self, lease: int, ttl: float, asked: float, connect: Connect, method: str, lost: Callable[[], None]
+        self,
+        lease: int,
+        ttl: float,
+        requested_at: float,
+        connect: Connect,
+        method: str,
+        lost: Callable[[], None],
     ) -> None:
-        """`asked` is the monotonic time at which the lease was requested. `lost` is called in the event loop."""
+        """`requested_at` is the monotonic time at which the lease was requested. `lost` is called in the event loop."""
         self._lease = lease
         self._ttl = ttl
-        self._good_until = asked + ttl
+        self._expires_at = requested_at + ttl
         self._connect = connect
         self._method = method
         self._lost = lost
         self._loop = asyncio.get_running_loop()
         self._seen = time.monotonic()
-        self._over = threading.Event()
+        self._closed = threading.Event()
         self._attempts = 0
         self._channel: grpc.Channel | None = None
         self._stream: _Stream | None = None
@@ -65,7 +71,7 @@ class Renewals:
 
     async def close(self) -> None:
         """Stop renewing the lease."""
-        self._over.set()
+        self._closed.set()
         await asyncio.to_thread(self._thread.join)
 
     # ------------------------------------------------------------------------------------- the thread
@@ -73,16 +79,16 @@ class Renewals:
     def _run(self) -> None:
         try:
             while self._renewed():
-                if time.monotonic() - self._seen > ASKED:
+                if time.monotonic() - self._seen > LOOP_CHECK_PERIOD:
                     self._in_loop(self._alive)
-                pause = min(self._ttl / 3, LONGEST_PAUSE)
-                if pause >= SELDOM:
-                    self._hang_up()
+                pause = min(self._ttl / 3, MAX_INTERVAL)
+                if pause >= CLOSE_STREAM_INTERVAL:
+                    self._close_stream()
                     pause = in_step(pause)
-                self._over.wait(pause)
+                self._closed.wait(pause)
         finally:
             self._disconnect()
-            if not self._over.is_set():
+            if not self._closed.is_set():
                 self._in_loop(self._lost)
 
     def _alive(self) -> None:
@@ -94,18 +100,18 @@ class Renewals:
 
     def _renewed(self) -> bool:
         """Renew the lease, retrying while there is time. Returns False if the lease is lost."""
-        while not self._over.is_set() and time.monotonic() - self._seen < HUNG:
-            asked = time.monotonic()
-            granted = self._ask(self._ttl / 2)
+        while not self._closed.is_set() and time.monotonic() - self._seen < HUNG_AFTER:
+            requested_at = time.monotonic()
+            granted = self._send_renewal(self._ttl / 2)
             if granted is not None:
-                self._good_until = asked + granted
+                self._expires_at = requested_at + granted
                 return granted > 0
-            if asked >= self._good_until:
+            if requested_at >= self._expires_at:
                 return False
-            self._over.wait(0.05)
+            self._closed.wait(0.05)
         return False
 
-    def _ask(self, timeout: float) -> int | None:
+    def _send_renewal(self, timeout: float) -> int | None:
         """Send one renewal request. Returns the seconds that etcd granted, 0 if the lease is gone, or None if there was
         no response."""
         if self._channel is None:
@@ -113,18 +119,18 @@ class Renewals:
             self._attempts += 1
         if self._stream is None:
             self._stream = _Stream(self._channel, self._method)
-        granted = self._stream.ask(self._lease, timeout)
+        granted = self._stream.renew(self._lease, timeout)
         if granted is None:
             self._disconnect()
         return granted
 
-    def _hang_up(self) -> None:
+    def _close_stream(self) -> None:
         stream, self._stream = self._stream, None
         if stream is not None:
             stream.close()
 
     def _disconnect(self) -> None:
-        self._hang_up()
+        self._close_stream()
         channel, self._channel = self._channel, None
         if channel is not None:
             channel.close()
@@ -138,10 +144,10 @@ class _Stream:
 
     def __init__(self, channel: grpc.Channel, method: str) -> None:
         self._questions: SimpleQueue[pb.LeaseKeepAliveRequest | None] = SimpleQueue()
-        self._asked: SimpleQueue[bool] = SimpleQueue()
+        self._pending: SimpleQueue[bool] = SimpleQueue()
         """A queue that tells the reader thread what to do: True for each request whose response must be read, and False
         to stop."""
-        self._answers: SimpleQueue[int | None] = SimpleQueue()
+        self._responses: SimpleQueue[int | None] = SimpleQueue()
         """A queue of etcd's responses: the seconds granted, or None when the stream has ended."""
         call = channel.stream_stream(
             method,
@@ -152,26 +158,26 @@ class _Stream:
         self._reader = threading.Thread(target=self._read, name="lease-answers", daemon=True)
         self._reader.start()
 
-    def ask(self, lease: int, timeout: float) -> int | None:
+    def renew(self, lease: int, timeout: float) -> int | None:
         """Return the seconds granted, 0 if the lease is gone, or None on a timeout."""
         self._questions.put(pb.LeaseKeepAliveRequest(ID=lease))
-        self._asked.put(True)
+        self._pending.put(True)
         try:
-            return self._answers.get(timeout=timeout)
+            return self._responses.get(timeout=timeout)
         except Empty:
             return None
 
     def close(self) -> None:
         self._questions.put(None)
-        self._asked.put(False)
+        self._pending.put(False)
         self._call.cancel()
         self._reader.join()
 
     def _read(self) -> None:
         answers = cast("Iterator[pb.LeaseKeepAliveResponse]", self._call)
-        while self._asked.get():
+        while self._pending.get():
             try:
-                self._answers.put(next(answers).TTL)
+                self._responses.put(next(answers).TTL)
             except (grpc.RpcError, StopIteration):
-                self._answers.put(None)
+                self._responses.put(None)
                 return

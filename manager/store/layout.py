@@ -111,7 +111,7 @@ def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> l
     return [NameStep(*key, before.get(key, ""), after.get(key, "")) for key in names]
 
 
-def rivals(changes: Sequence[Change]) -> bool:
+def has_name_conflict(changes: Sequence[Change]) -> bool:
     """Return whether two existing objects in the changes have the same name. At least one of them is then being
     renamed, and only the store knows which."""
     seen: set[tuple[Kind, str]] = set()
@@ -140,7 +140,7 @@ def stale(change: Change, found: int) -> StaleWrite:
     return StaleWrite(text, kind, id)
 
 
-def successor(prefix: bytes) -> bytes:
+def prefix_end(prefix: bytes) -> bytes:
     """Return the exclusive upper bound of the etcd key range that covers all keys starting with `prefix`. The prefix
     must not end in 0xff."""
     return prefix[:-1] + bytes((prefix[-1] + 1,))
@@ -161,8 +161,8 @@ class Keys:
     def range(self, kind: Kind | None) -> tuple[bytes, bytes]:
         """Return the start and the end of the keys of one kind's objects, or of all objects."""
         if kind is None:
-            return self._objects, successor(self._later_objects)
-        return self.kind(kind), successor(self.kind(kind))
+            return self._objects, prefix_end(self._later_objects)
+        return self.kind(kind), prefix_end(self.kind(kind))
 
     def object(self, kind: Kind, id: str) -> bytes:
         return self.kind(kind) + id.encode()

@@ -1,1 +1,1 @@
-"""The leader directs agents to copy volumes: for moves, and for the replicas and backups that survive a node's loss."""
+"""Volume copies, which the leader directs and the agents carry out: moves, replicas and backups."""

@@ -15,7 +15,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import backups_due, next_backup
 from manager.state import View
-from manager.volumes.copy import ask_node, backup_of, is_current
+from manager.volumes.copy import ask_node, backup_of, supports_blocks
 from manager.volumes.work import ScheduledWork
 from pyswarm.api import NodeCommand
 from pyswarm.api.node_commands import BackUpVolumes, GroupBackedUp, ListBackups, VerifyBackup, read
@@ -28,9 +28,9 @@ from pyswarm.status.reasons import reason, with_backup_failure
 
 log = logging.getLogger(__name__)
 
-TURN = 30.0
+SLOT_TIMEOUT = 30.0
 """Seconds after which a running backup no longer counts against the limit on concurrent backups."""
-LOOKUP = 8.0
+LOOKUP_TIMEOUT = 8.0
 """Seconds that a deploy waits to learn whether its new volumes already have backups."""
 
 REPOSITORY_VERBS = (ListBackups.verb, VerifyBackup.verb)
@@ -50,14 +50,14 @@ class BackupScheduler(ScheduledWork):
         return soonest - now
 
     async def _back_up(self, volumes: Sequence[Volume]) -> None:
-        began, asked = self._clock.now(), any(v.backups.asked > v.backups.tried for v in volumes)
-        status = {volume.id: next_backup(volume, began, asked=asked) for volume in volumes}
-        # Two processes that create a repository at the same time corrupt it, and pruning needs it exclusively.
+        started_at, requested = self._clock.now(), any(v.backups.asked > v.backups.tried for v in volumes)
+        status = {volume.id: next_backup(volume, started_at, requested=requested) for volume in volumes}
+        # Two processes that create a repository at the same time corrupt it, and pruning needs exclusive access.
         repositories = (volume.spec.backup.to for volume in volumes if volume.spec.backup is not None)
         try:
-            async with self._holding(repositories), self._turn():
+            async with self._locked(repositories), self._concurrency_slot():
                 at = self._clock.now()
-                done = await self._ask_home(volumes, status, at)
+                done = await self._request_backup(volumes, status, at)
             failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
             for volume, snapshot in zip(volumes, done["snapshots"], strict=True):
                 status[volume.id] = replace(
@@ -70,17 +70,22 @@ class BackupScheduler(ScheduledWork):
         def change(now: Volume) -> Volume:
             return replace(
                 now,
-                backups=with_backup_failure(replace(status[now.id], asked=now.backups.asked), failure, began),
+                backups=with_backup_failure(
+                    replace(status[now.id], asked=now.backups.asked), failure, started_at
+                ),
             )
 
         await self._record(volumes, change)
 
-    async def _ask_home(
+    async def _request_backup(
         self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float
     ) -> GroupBackedUp:
         home = volumes[0].node_id
         current, plain = await self._controller.read(
-            lambda view: (is_current(view, home), [backup_of(view, each, self._unseal) for each in volumes])
+            lambda view: (
+                supports_blocks(view, home),
+                [backup_of(view, each, self._unseal) for each in volumes],
+            )
         )
         requests = [
             replace(
@@ -95,11 +100,11 @@ class BackupScheduler(ScheduledWork):
                 self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
             )
         # An older agent does not support series, so it would also prune the backups of the volume's predecessors.
-        made = [await ask_node(self._broker, home, replace(request, keep={})) for request in requests]
-        return {"snapshots": [each["snapshot"] for each in made], "freeze": 0.0, "prune_error": ""}
+        results = [await ask_node(self._broker, home, replace(request, keep={})) for request in requests]
+        return {"snapshots": [each["snapshot"] for each in results], "freeze": 0.0, "prune_error": ""}
 
     @asynccontextmanager
-    async def _turn(self) -> AsyncGenerator[None]:
+    async def _concurrency_slot(self) -> AsyncGenerator[None]:
         await self._turns.acquire()
         held = [self._turns]
 
@@ -107,7 +112,7 @@ class BackupScheduler(ScheduledWork):
             if held:
                 held.pop().release()
 
-        timer = asyncio.get_running_loop().call_later(TURN, release)
+        timer = asyncio.get_running_loop().call_later(SLOT_TIMEOUT, release)
         try:
             yield
         finally:
@@ -126,13 +131,13 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
     """Return a client's node command about backups with the volume's repository and secret filled in, replacing any
     that the client gave. By default the command goes to the volume's home node, which is known to reach the
     repository."""
-    asked = read(VerifyBackup, command.args)  # its arguments cover both commands
-    volume = view.by_name(Volume, asked.name)
+    request = read(VerifyBackup, command.args)  # its arguments cover both commands
+    volume = view.by_name(Volume, request.name)
     if volume is None:
-        raise NotFound(f"no such volume: {asked.name}")
+        raise NotFound(f"no such volume: {request.name}")
     backup = backup_of(view, volume, unseal)
     node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
-    return replace(command, node=node, args=replace(asked, to=backup.to, secret=backup.secret).arguments())
+    return replace(command, node=node, args=replace(request, to=backup.to, secret=backup.secret).arguments())
 
 
 async def notes_on_existing_backups(
@@ -146,12 +151,12 @@ async def notes_on_existing_backups(
 
     async def note(volume: Volume) -> str:
         with suppress(PyswarmError, TimeoutError):  # the first backup reports what is wrong
-            async with asyncio.timeout(LOOKUP):
+            async with asyncio.timeout(LOOKUP_TIMEOUT):
                 backups = await ask_node(broker, *await controller.read(lambda view: request(view, volume)))
             name, latest = volume.spec.name, choose_backup(backups, LATEST)
-            made = f"{rfc3339(latest['time'])[:19]}Z"
+            created_at = f"{rfc3339(latest['time'])[:19]}Z"
             return (
-                f"volume {name} is new, but backups of that name exist, the latest from {made}. `pyswarm "
+                f"volume {name} is new, but backups of that name exist, the latest from {created_at}. `pyswarm "
                 f"volume restore {name}` restores the latest backup; `pyswarm volume backups {name}` lists "
                 "them"
             )

@@ -40,9 +40,9 @@ from pyswarm.errors import Conflict, Invalid, Unavailable, named
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
-REASON = 2.0
+CAUSE_WAIT = 2.0
 """Seconds to wait, after a volume transfer broke, for the source node to report the cause."""
-DEPTH = 16
+BUFFERED_CHUNKS = 16
 """Number of chunks (of 256 KiB) buffered."""
 _LOGIN = re.compile(
     r"GO(GC|MEMLIMIT|MAXPROCS)|RESTIC_(COMPRESSION|PACK_SIZE|READ_CONCURRENCY)"
@@ -75,7 +75,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         named = f": its backup secret {backup.secret} does not exist" if backup is not None else ""
         raise Invalid(f"volume {volume.spec.name} has no backups{named}")
     text = unseal(secret.spec.data).decode(errors="replace")
-    if STACK_LABEL in secret.spec.labels and (name := beyond_logins(text)):
+    if STACK_LABEL in secret.spec.labels and (name := non_credential_variable(text)):
         raise Invalid(
             f"the variable {name} is not allowed in a backup secret that belongs to a stack, because the "
             "stack's operators can change that secret: use a secret made with `pyswarm secret create`"
@@ -89,8 +89,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     )
 
 
-def beyond_logins(secret: str) -> str:
-    """Return the first variable in a backup secret that is more than a credential, because it could name a program or
+def non_credential_variable(secret: str) -> str:
+    """Return the first variable in a backup secret that is not a plain credential, because it could name a program or
     file on the node. Returns "" if there is none."""
     names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
@@ -105,7 +105,7 @@ def data_path_of(view: View, node_id: str) -> str:
     return f"{address}:{cluster.spec.data_path_port}"
 
 
-def is_current(view: View, node_id: str) -> bool:
+def supports_blocks(view: View, node_id: str) -> bool:
     """Return whether the node's agent can transfer blocks and handle several volumes at once (0.3.0 or later)."""
     node = view.node(node_id)
     return node is not None and bool(node.description.volume_filesystem)
@@ -113,7 +113,7 @@ def is_current(view: View, node_id: str) -> bool:
 
 def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
     """Return a `Copy` that transfers the volume from its home node to the node `target`."""
-    blocks = is_current(view, volume.node_id) and is_current(view, target)
+    blocks = supports_blocks(view, volume.node_id) and supports_blocks(view, target)
     return Copy(broker, volume.spec.name, volume.node_id, target, data_path_of(view, target), blocks=blocks)
 
 
@@ -132,43 +132,43 @@ class Copy:
         self.source = source
         self._target = target
 
-    async def bring(self, number: str, since: str = "") -> str:
+    async def transfer(self, number: str, since: str = "") -> str:
         """Run one incremental transfer (a pass) with the id `number`, which sends the changes since the earlier pass
         `since`. Returns the id that was used.
 
         Falls back to a full transfer if either node does not know `since`. Raises Unavailable if the connection to a
         node is lost, and otherwise the error that the node reported."""
         try:
-            await self._bring(number, since)
+            await self._transfer(number, since)
         except Conflict:
             if not since:
                 raise
             # The source may still be cleaning up after the first attempt, and deletes its files by their number.
             number += "full"
-            await self._bring(number, "")
+            await self._transfer(number, "")
         return number
 
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
         """Run the last incremental transfer from a snapshot of the volume while it is in use. The volume's containers
         are paused while the snapshot is taken."""
-        await self._bring(number, since, freeze_hooks_of(spec))
+        await self._transfer(number, since, freeze_hooks_of(spec))
         return await self._checked(number)
 
     async def send_staged(self, number: str, since: str) -> str:
         """Transfer the snapshot that the source node has staged; see `GroupCopy`."""
-        await self._bring(number, since, staged=True)
+        await self._transfer(number, since, staged=True)
         return await self._checked(number)
 
     async def _checked(self, number: str) -> str:
-        if not await self._alike(DigestVolume(name=self.name, of=number), links=False):
+        if not await self._digests_match(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
                 "the copy differs from the volume, because a process outside pyswarm's containers wrote to "
                 "the volume during the transfer: stop that process"
             )
         return number
 
-    async def _bring(
-        self, number: str, since: str, still: Still | None = None, *, staged: bool = False
+    async def _transfer(
+        self, number: str, since: str, freeze_hooks: Still | None = None, *, staged: bool = False
     ) -> None:
         if self._blocks and not since:
             size = await ask_node(self._broker, self.source, MeasureVolume(name=self.name))
@@ -177,7 +177,7 @@ class Copy:
             name=self.name,
             number=number,
             since=since,
-            still=still,
+            still=freeze_hooks,
             to=self._target,
             at=self._at,
             blocks=self._blocks,
@@ -187,49 +187,51 @@ class Copy:
             name=self.name, number=number, since=since, source=self.source, blocks=self._blocks
         )
         async with (
-            converse(self._broker, self._target, receive, eof=False) as receiving,
-            converse(self._broker, self.source, send) as sending,
+            open_command(self._broker, self._target, receive, eof=False) as receiving,
+            open_command(self._broker, self.source, send) as sending,
         ):
-            async with run_concurrently(_pass_on(sending, receiving), result_of(receiving)) as (
+            async with run_concurrently(_relay(sending, receiving), result_of(receiving)) as (
                 passing,
-                taking,
+                receiver,
             ):
-                await until_first(passing, taking)
-                if taking.done() and isinstance(taking.exception(), Unavailable):
+                await until_first(passing, receiver)
+                if receiver.done() and isinstance(receiver.exception(), Unavailable):
                     # Wait for the cause, in case the source failed
-                    await until_first(passing, timeout=REASON)
+                    await until_first(passing, timeout=CAUSE_WAIT)
                 if passing.done():
                     passing.result()
-                await taking
+                await receiver
 
     async def prepare(self, task: Task) -> None:
         """Make the target node fetch the task's image, so that the replacement task need not wait for it."""
         spec = task.spec.container
-        asked = EnsureImage(reference=spec.image, policy=task.spec.pull_policy, auth=task.spec.registry_auth)
-        await ask_node(self._broker, self._target, asked)
+        request = EnsureImage(
+            reference=spec.image, policy=task.spec.pull_policy, auth=task.spec.registry_auth
+        )
+        await ask_node(self._broker, self._target, request)
 
     async def complete(self, *, links: bool = True) -> bool:
         """Return whether the source and target nodes have the same files in the volume. Pass `links=False` if the
         target's copy is based on an earlier copy: the two share files through hard links, so link counts differ from
         the source's."""
-        return await self._alike(DigestVolume(name=self.name, links=links), links=links)
+        return await self._digests_match(DigestVolume(name=self.name, links=links), links=links)
 
-    async def _alike(self, of_source: DigestVolume, *, links: bool) -> bool:
+    async def _digests_match(self, source_request: DigestVolume, *, links: bool) -> bool:
         arrived = DigestVolume(name=self.name, arriving=True, links=links)
-        ours, theirs = await asyncio.gather(
-            ask_node(self._broker, self.source, of_source), ask_node(self._broker, self._target, arrived)
+        source_digest, target_digest = await asyncio.gather(
+            ask_node(self._broker, self.source, source_request), ask_node(self._broker, self._target, arrived)
         )
-        return ours == theirs
+        return source_digest == target_digest
 
     async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
         """Make the received copy the volume's data on the target node. `copied` is the copy's snapshot time, if it is
         to remain a replica.
 
         Returns the name of the volume in which the target's previous data was preserved, or ""."""
-        asked = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
-        return (await ask_node(self._broker, self._target, asked)).get("kept", "")  # older agents omit it
+        request = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
+        return (await ask_node(self._broker, self._target, request)).get("kept", "")  # older agents omit it
 
-    async def stay(self, labels: Mapping[str, str], now: float) -> None:
+    async def keep_as_replica(self, labels: Mapping[str, str], now: float) -> None:
         """Keep the source's data as a replica, after the volume has moved to another node."""
         await ask_node(
             self._broker, self.source, SettleVolume(name=self.name, labels=dict(labels), copied=now)
@@ -248,31 +250,33 @@ class Copy:
         """Remove the data that the target node has received since its last complete replica."""
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
-    async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> str:
+    async def restore(self, request: BackUpVolume, snapshot: str, number: str) -> str:
         """Make the target node download a backup of the volume. Returns the id of the backup series that it belongs
         to."""
         restored = await ask_node(
             self._broker,
             self._target,
             RestoreVolume(
-                name=asked.name, to=asked.to, secret=asked.secret, snapshot=snapshot, number=number
+                name=request.name, to=request.to, secret=request.secret, snapshot=snapshot, number=number
             ),
         )
         return restored.get("series", "")  # agents before 0.3.0 report none
 
 
-async def ask_node(broker: LogBroker, node: str, asked: NodeRequest[Answer]) -> Answer:
+async def ask_node(broker: LogBroker, node: str, request: NodeRequest[Answer]) -> Answer:
     """Run a command on an agent and return its result, or raise its error."""
-    async with converse(broker, node, asked) as conversation:
+    async with open_command(broker, node, request) as conversation:
         return await result_of(conversation)
 
 
 @asynccontextmanager
-async def converse(
-    broker: LogBroker, node: str, asked: NodeRequest[Any], *, eof: bool = True
+async def open_command(
+    broker: LogBroker, node: str, request: NodeRequest[Any], *, eof: bool = True
 ) -> AsyncGenerator[Conversation]:
     """Start a command on an agent. Leaving the block cancels it."""
-    async with broker.ask(node, Demand(id="", command=asked.command(node, eof=eof)), DEPTH) as conversation:
+    async with broker.ask(
+        node, Demand(id="", command=request.command(node, eof=eof)), BUFFERED_CHUNKS
+    ) as conversation:
         yield conversation
 
 
@@ -284,7 +288,7 @@ async def first_data(conversation: Conversation) -> bytes:
     raise Unavailable(f"the connection to node {conversation.node_id} broke off before it sent any data")
 
 
-async def _pass_on(sending: Conversation, receiving: Conversation) -> None:
+async def _relay(sending: Conversation, receiving: Conversation) -> None:
     async for answer in sending.answers():
         reply = answer.reply
         if reply is not None and reply.kind == "data":

@@ -7,16 +7,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.volume_replication import Due, copy_on
+from manager.orchestrator.volume_replication import DueReplication, copy_on
 from manager.state import View
 from manager.volumes.copy import (
     ask_node,
-    converse,
     copy_between,
     first_data,
     freeze_hooks_of,
-    is_current,
+    open_command,
     result_of,
+    supports_blocks,
 )
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
@@ -25,11 +25,11 @@ from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
 
-CLEANUP = 5.0
+CLEANUP_TIMEOUT = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""
 LONG_PASS = 10.0
-"""Seconds. A transfer that takes longer is repeated, so that fewer changes are left for the time when containers are
-paused."""
+"""A transfer that takes more than this many seconds is repeated, so that fewer changes are left for the time when
+containers are paused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,12 +46,12 @@ class GroupCopy:
     """Replicates the volumes of a consistency group to one node. It first copies each volume while in use, then takes
     one snapshot of all of them, transfers the remaining changes, and activates all replicas together on the target."""
 
-    def __init__(self, view: View, broker: LogBroker, due: Due) -> None:
+    def __init__(self, view: View, broker: LogBroker, due: DueReplication) -> None:
         self._broker = broker
         self._volumes = {volume.spec.name: volume for volume in due.volumes}
         self._source, self._target = due.volumes[0].node_id, due.node_id
-        self._source_is_current = is_current(view, self._source)
-        self._target_is_current = is_current(view, self._target)
+        self._source_is_current = supports_blocks(view, self._source)
+        self._target_is_current = supports_blocks(view, self._target)
         self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
 
     async def run(self, clock: Clock, ids: IdSource) -> Replicated:
@@ -62,7 +62,7 @@ class GroupCopy:
             freeze = await self._snapshot(number, known)
             kept = await self._settle(at)
         except BaseException:  # also when cancelled: the volume may be about to be removed
-            await within(CLEANUP, self._discard_incoming())
+            await within(CLEANUP_TIMEOUT, self._discard_incoming())
             raise
         return Replicated(
             copy=VolumeCopy(node_id=self._target, at=at, known=number, freeze=freeze), kept=kept
@@ -77,9 +77,11 @@ class GroupCopy:
         replicas = {name: copy_on(volume, self._target) for name, volume in self._volumes.items()}
         known = {name: "" if replica is None else replica.known for name, replica in replicas.items()}
         for _ in range(2):
-            began = clock.monotonic()
-            known = {name: await copy.bring(ids.new_id(), known[name]) for name, copy in self._copies.items()}
-            if clock.monotonic() - began < LONG_PASS:
+            started_at = clock.monotonic()
+            known = {
+                name: await copy.transfer(ids.new_id(), known[name]) for name, copy in self._copies.items()
+            }
+            if clock.monotonic() - started_at < LONG_PASS:
                 break
         return known
 
@@ -91,8 +93,8 @@ class GroupCopy:
                 await copy.finish(number, known[name], self._volumes[name].spec)
             return 0.0
         hooks = {name: freeze_hooks_of(volume.spec) for name, volume in self._volumes.items()}
-        asked = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=self._target_is_current)
-        async with converse(self._broker, self._source, asked, eof=False) as snapshot:
+        request = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=self._target_is_current)
+        async with open_command(self._broker, self._source, request, eof=False) as snapshot:
             freeze = float(await first_data(snapshot))
             for name, copy in self._copies.items():
                 await copy.send_staged(number, known[name])

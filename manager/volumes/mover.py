@@ -18,7 +18,7 @@ from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, is_current, kept_volume
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume, supports_blocks
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import KeepReplica, ListBackups
 from pyswarm.concurrency import Background, within
@@ -28,15 +28,15 @@ from pyswarm.status.backups import LATEST, choose_group
 
 log = logging.getLogger(__name__)
 
-SHORT = 1.0
+SHORT_PASS = 1.0
 """If an incremental transfer takes at most this many seconds, few changes remain, so the services are stopped for the
 final transfer."""
-MOST_PASSES = 5
+MAX_PASSES = 5
 REPOSITORY_WAIT = 30.0
 """Seconds that a restore waits for a backup to the same repository."""
 CLEANUP_WAIT = 60.0
 """Seconds that the cleanup after a move may hold up the volume's next move or replica."""
-RETRY = 2.0
+RETRY_DELAY = 2.0
 """Seconds before an interrupted volume transfer is retried."""
 
 
@@ -56,7 +56,7 @@ class VolumeMover(VolumeWork):
                 self._wakeup.clear()
                 for volume in await self._controller.read(to_copy):
                     if volume.id not in self._working:
-                        self._start(group, [volume], self._carry_on(volume))
+                        self._start(group, [volume], self._advance(volume))
                 await self._wakeup.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
@@ -69,9 +69,11 @@ class VolumeMover(VolumeWork):
             if before is not None and before.move is not None and before.move.to != target:
                 if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:
                     work.cancel()
-                self._clear(before, before.move.to, arrived=after is not None and _arrived(before, after))
+                self._start_cleanup(
+                    before, before.move.to, arrived=after is not None and _arrived(before, after)
+                )
 
-    def _clear(self, volume: Volume, to: str, *, arrived: bool) -> None:
+    def _start_cleanup(self, volume: Volume, to: str, *, arrived: bool) -> None:
         """Start the cleanup after a move.
 
         After a completed move, the previous home's data is removed unless it becomes a replica. After a failed move,
@@ -84,41 +86,44 @@ class VolumeMover(VolumeWork):
         copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
         async with self._locks[volume.id]:
             if arrived and volume.spec.copies > 1:
-                await within(CLEANUP_WAIT, copy.stay(volume.spec.labels, now))
+                await within(CLEANUP_WAIT, copy.keep_as_replica(volume.spec.labels, now))
             else:
                 await within(CLEANUP_WAIT, copy.clear() if arrived else copy.discard())
 
-    async def _carry_on(self, volume: Volume) -> None:
+    async def _advance(self, volume: Volume) -> None:
         """Run the move's current phase, and record its completion or its error."""
         move = volume.move
         assert move is not None, "it moves"
         try:
-            done = await self._done(volume, move)
+            done = await self._run_phase(volume, move)
             if done != move:
-                await self._controller.submit(lambda tx: noted(tx, volume, done))
+                await self._controller.submit(lambda tx: record_move(tx, volume, done))
         except (Conflict, Unavailable) as error:  # the next attempt repeats it, possibly under a new leader
             log.info("volume %s: cannot record the move's progress: %s", volume.spec.name, error)
-            await asyncio.sleep(RETRY)
+            await asyncio.sleep(RETRY_DELAY)
 
-    async def _done(self, volume: Volume, move: VolumeMove) -> VolumeMove:
+    async def _run_phase(self, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Run the move's current phase and return the updated move. Returns it unchanged if the copy was
         interrupted."""
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
-            async with self._reading(volume) if move.snapshot else self._turns, self._locks[volume.id]:
+            async with (
+                self._repository_lock(volume) if move.snapshot else self._turns,
+                self._locks[volume.id],
+            ):
                 if move.phase == "copying":
-                    return await self._ahead(copy, volume, move)
-                return await self._rest(copy, volume, move)
+                    return await self._copy_live(copy, volume, move)
+                return await self._copy_final(copy, volume, move)
         except Unavailable as error:  # the reconciler aborts the move if a node stays down
             log.info("volume %s: the transfer was interrupted: %s", copy.name, error)
-            await asyncio.sleep(RETRY)
+            await asyncio.sleep(RETRY_DELAY)
             return move
         except PyswarmError as error:
             log.warning("volume %s cannot be moved: %s", copy.name, error)
             return replace(move, error=str(error) or type(error).__name__)
 
     @contextlib.asynccontextmanager
-    async def _reading(self, volume: Volume) -> AsyncGenerator[None]:
+    async def _repository_lock(self, volume: Volume) -> AsyncGenerator[None]:
         """Lock the volume's backup repository during a restore, so that it is not pruned meanwhile. If a running backup
         holds the lock for long, continue without it. A restore is exempt from the concurrency limit, so that a hung
         restore cannot block moves."""
@@ -130,7 +135,7 @@ class VolumeMover(VolumeWork):
             if held:
                 lock.release()
 
-    async def _ahead(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
+    async def _copy_live(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Send the volume's changes repeatedly while it is in use, until a transfer is short or stops shrinking."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # the new task will report the pull error
@@ -139,19 +144,19 @@ class VolumeMover(VolumeWork):
             move = replace(move, backup=await self._choose_backup(volume, move))
             await self._fetch(copy, volume, move)
             return replace(move, phase="copied")
-        there = copy_on(volume, move.to)
-        known = there.known if there is not None else ""
+        replica = copy_on(volume, move.to)
+        known = replica.known if replica is not None else ""
         before = math.inf
-        for _ in range(MOST_PASSES):
+        for _ in range(MAX_PASSES):
             started = self._clock.monotonic()
-            known = await copy.bring(self._ids.new_id(), known)
+            known = await copy.transfer(self._ids.new_id(), known)
             took = self._clock.monotonic() - started
-            if took < SHORT or took > before / 2:
+            if took < SHORT_PASS or took > before / 2:
                 break
             before = took
         return replace(move, phase="copied", known=known)
 
-    async def _rest(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
+    async def _copy_final(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Copy the remaining changes, now that nothing writes to the volume, and swap the copy into place."""
         known = ""
         if move.snapshot:
@@ -179,20 +184,20 @@ class VolumeMover(VolumeWork):
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            if len(group) == 1 or (move.snapshot == LATEST and not is_current(view, move.to)):
+            if len(group) == 1 or (move.snapshot == LATEST and not supports_blocks(view, move.to)):
                 return {}  # an agent before 0.3.0 cannot list backups, and takes each volume's latest
             return {v.id: list_request(view, v, self._unseal) for v in group}
 
-        asked = await self._controller.read(requests)
-        if move.group not in asked:
+        list_requests = await self._controller.read(requests)
+        if move.group not in list_requests:
             return ""
-        backups = {each.name: await ask_node(self._broker, move.to, each) for each in asked.values()}
-        return choose_group(backups, asked[move.group].name, move.snapshot)[volume.spec.name]["id"]
+        backups = {each.name: await ask_node(self._broker, move.to, each) for each in list_requests.values()}
+        return choose_group(backups, list_requests[move.group].name, move.snapshot)[volume.spec.name]["id"]
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
-        known = await copy.bring(self._ids.new_id(), move.known)
+        known = await copy.transfer(self._ids.new_id(), move.known)
         if not await copy.complete(links=copy_on(volume, move.to) is None):
-            known = await copy.bring(self._ids.new_id())
+            known = await copy.transfer(self._ids.new_id())
             if not await copy.complete():
                 raise Conflict(
                     "the copy differs from the volume, because a process is still writing to the volume: "
@@ -210,12 +215,12 @@ def last_replica(view: View, volume: Volume) -> str:
     the only copy of everything since the last backup, so a restore must not overwrite it."""
     if view.is_ready(volume.node_id):
         return ""
-    usable = (c for c in volume.copies if view.is_ready(c.node_id) and is_current(view, c.node_id))
+    usable = (c for c in volume.copies if view.is_ready(c.node_id) and supports_blocks(view, c.node_id))
     newest = max(usable, key=lambda copy: copy.at, default=None)
     return newest.node_id if newest is not None else ""
 
 
-def noted(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
+def record_move(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
     now = tx.view.get(Volume, volume.id)
     if now is not None and now.move == volume.move:
         tx.put(replace(now, move=move))

@@ -11,7 +11,7 @@ import logging
 from dataclasses import dataclass, field
 from functools import partial
 
-from manager.orchestrator.volume_replication import Due, due, pause, with_copy
+from manager.orchestrator.volume_replication import DueReplication, due, retry_delay, with_copy
 from manager.volumes.group_copy import GroupCopy
 from manager.volumes.work import ScheduledWork
 from pyswarm.errors import NotFound, PyswarmError
@@ -20,11 +20,11 @@ from pyswarm.status.reasons import copy_failure, reason, with_copy_failure
 
 log = logging.getLogger(__name__)
 
-SOON = 3.0
+NOT_CREATED_RETRY = 3.0
 """Seconds before the next attempt when the home node has not created the volume yet."""
-BACKOFF = 3
-MOST_BACKOFF = 900.0
-"""The longest wait, in seconds, after a failed replication. The wait is BACKOFF times the duration of the failed
+BACKOFF_FACTOR = 3
+MAX_BACKOFF = 900.0
+"""The longest wait, in seconds, after a failed replication. The wait is BACKOFF_FACTOR times the duration of the failed
 attempt, so that a copy that cannot succeed does not keep its service paused or its disks busy."""
 
 
@@ -39,33 +39,35 @@ class VolumeReplicator(ScheduledWork):
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
         now = self._clock.now()
-        agenda = await self._controller.read(lambda view: due(view, now))
-        for volume in agenda.misreported:
+        plan = await self._controller.read(lambda view: due(view, now))
+        for volume in plan.misreported:
             await self._record([volume], partial(with_copy_failure, new=copy_failure(volume), now=now))
-        if agenda.misreported:
-            return 0.0  # meanwhile a volume may have begun to move
+        if plan.misreported:
+            return 0.0  # check again: a volume move may have started meanwhile
         self._not_before = {key: when for key, when in self._not_before.items() if when > now}
-        for each in sorted(agenda.copies, key=lambda each: each.last):
+        for each in sorted(plan.copies, key=lambda each: each.last):
             if when := self._not_before.get((each.volumes[0].id, each.node_id)):
-                agenda.check_at(when)
+                plan.check_at(when)
             elif self._idle(each.volumes):
                 self._start(group, each.volumes, self._replicate(each))
-        return agenda.next_check - now
+        return plan.next_check - now
 
-    async def _replicate(self, what: Due) -> None:
-        volumes, key = what.volumes, (what.volumes[0].id, what.node_id)
-        async with self._turns, self._holding(volume.id for volume in volumes):
-            began = self._clock.monotonic()
+    async def _replicate(self, replication: DueReplication) -> None:
+        volumes, key = replication.volumes, (replication.volumes[0].id, replication.node_id)
+        async with self._turns, self._locked(volume.id for volume in volumes):
+            started_at = self._clock.monotonic()
             try:
-                copy = await self._controller.read(lambda view: GroupCopy(view, self._broker, what))
+                copy = await self._controller.read(lambda view: GroupCopy(view, self._broker, replication))
                 done = await copy.run(self._clock, self._ids)
             except NotFound:
-                self._not_before[key] = self._clock.now() + SOON
+                self._not_before[key] = self._clock.now() + NOT_CREATED_RETRY
             except PyswarmError as error:
-                backoff = min(BACKOFF * (self._clock.monotonic() - began), MOST_BACKOFF)
-                self._not_before[key] = self._clock.now() + max(min(map(pause, volumes)), backoff)
+                backoff = min(BACKOFF_FACTOR * (self._clock.monotonic() - started_at), MAX_BACKOFF)
+                self._not_before[key] = self._clock.now() + max(min(map(retry_delay, volumes)), backoff)
                 failure = reason(Code.COPY_FAILED, detail=await self._describe(error))
                 log.warning("cannot replicate %s: %s", ", ".join(v.spec.name for v in volumes), failure.text)
                 await self._record(volumes, partial(with_copy_failure, new=failure, now=self._clock.now()))
             else:
-                await self._record(volumes, partial(with_copy, copy=done.copy), what.node_id, done.kept)
+                await self._record(
+                    volumes, partial(with_copy, copy=done.copy), replication.node_id, done.kept
+                )

@@ -20,7 +20,7 @@ from pyswarm.objects import Node, NodeState, Volume
 
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""
-AT_ONCE = 2
+MAX_CONCURRENT = 2
 """Maximum number of volumes copied concurrently."""
 
 
@@ -35,7 +35,7 @@ class VolumeWork:
     _ids: IdSource
     _locks: Locks
     _unseal: Callable[[bytes], bytes]
-    _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(AT_ONCE))
+    _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(MAX_CONCURRENT))
     _wakeup: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _working: dict[str, asyncio.Task[None]] = field(
         init=False, default_factory=dict[str, "asyncio.Task[None]"]
@@ -59,7 +59,7 @@ class VolumeWork:
         return not any(volume.id in self._working for volume in volumes)
 
     @asynccontextmanager
-    async def _holding(self, keys: Iterable[str]) -> AsyncGenerator[None]:
+    async def _locked(self, keys: Iterable[str]) -> AsyncGenerator[None]:
         """Hold the locks of several volumes or repositories. Sorting prevents deadlocks."""
         async with AsyncExitStack() as stack:
             for key in sorted(set(keys)):

@@ -51,7 +51,7 @@ class Answer:
     """The sentences of the diagnosis, the most important first."""
     todo: tuple[str, ...] = ()
     """What the user can do about the problem."""
-    log_of: str = ""
+    log_task_id: str = ""
     """The id of the task whose last log lines have the details; "" for none."""
     of_data: tuple[str, ...] = ()
     """The sentences of `said` that describe a volume failover."""
@@ -141,7 +141,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         well=False,
         said=said,
         todo=tuple(filter(None, todo)) or (f"Follow its progress with `pyswarm service ps {name}`.",),
-        log_of=last.id if last is not None and last.status.container_id else "",
+        log_task_id=last.id if last is not None and last.status.container_id else "",
         of_data=data,
         health=state,
     )
@@ -244,7 +244,7 @@ def task(found: Task, cluster: Cluster) -> Answer:
         well=state.healthy,
         said=(f"{said}: {why}." if why else f"{said}.",),
         todo=tuple(filter(None, (advice(why, name=found.service_name),))),
-        log_of=found.id if not state.healthy and status.container_id else "",
+        log_task_id=found.id if not state.healthy and status.container_id else "",
         health=state,
     )
 

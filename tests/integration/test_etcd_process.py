@@ -143,7 +143,7 @@ async def test_leadership_is_lost_when_etcd_is_paused(member: Member, patience: 
     assert pid is not None
     async with store.campaign("a", ttl=patience[0]) as leadership:
         for silence in patience[1:]:
-            await leadership.outlast(silence)
+            await leadership.set_lease_ttl(silence)
         os.kill(pid, signal.SIGSTOP)
         start = time.monotonic()
         await within(leadership.lost(), HANG)
@@ -484,7 +484,7 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
 
 async def test_log_is_rotated(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("manager.raft.etcd_process.LOG_LIMIT", 1000)
-    monkeypatch.setattr("manager.raft.etcd_process._STEADY", 0.05)
+    monkeypatch.setattr("manager.raft.etcd_process._HEALTHY_AFTER", 0.05)
     member.config.directory.mkdir(parents=True)
     member.config.log.write_text("x" * 2000 + "\n")
     await member.start()

@@ -65,7 +65,7 @@ class Cluster:
             await self.store.commit([Put(manager_node(member.config.name))])
         return member
 
-    def ask(self, member: Member) -> joining.Ask:
+    def ask(self, member: Member) -> joining.CallManager:
         stub = self.stub(member.tls)
 
         async def ask(name: str, request: object) -> Any:
@@ -97,7 +97,7 @@ class Cluster:
             with contextlib.suppress(StaleWrite):
                 node = await self.node(id)
                 await self.store.commit([Put(replace(node, spec=NodeSpec(role=role)))])
-                self.role_manager.noticed()
+                self.role_manager.check_soon()
                 return
 
     async def write(self, changed: Sequence[Node]) -> None:
@@ -128,7 +128,7 @@ async def cluster(tmp_path: Path) -> AsyncGenerator[Cluster, None]:
             cluster.write,
             lambda: sealer.keys,
             SystemClock(),
-            alone=alone,
+            on_single_manager=alone,
             period=0.2,
         )
         managing = asyncio.create_task(cluster.role_manager.run())
@@ -174,7 +174,7 @@ async def test_a_sole_manager_is_notified_before_a_second_one_joins(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It is notified again if the second manager never arrives, because a sole manager may use a long lease."""
-    monkeypatch.setattr(module, "LEARNER_TIME", 1.0)
+    monkeypatch.setattr(module, "LEARNER_TIMEOUT", 1.0)
     async with asyncio.timeout(15):
         while cluster.sole_manager_reports != [True]:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
@@ -209,7 +209,7 @@ async def test_an_interrupted_join_resumes(cluster: Cluster, monkeypatch: pytest
     shutil.rmtree(member.config.directory)
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2"]
-    assert (await Membership(cluster.store.client).find("m2")).id == joining.held(member.config)
+    assert (await Membership(cluster.store.client).find("m2")).id == joining.stored_member_id(member.config)
     # A manager that is already a voter simply starts.
     await member.stop()
     await cluster.join(member)
@@ -265,22 +265,22 @@ async def test_a_removed_manager_that_is_promoted_again_starts_with_an_empty_sto
     exists."""
     member = await cluster.new()
     await cluster.join(member)
-    previous = joining.held(member.config)
-    assert previous and joining.begun(member.config) is True
+    previous = joining.stored_member_id(member.config)
+    assert previous and joining.is_initialized(member.config) is True
     await cluster.role("m2", "worker")
     assert member.supervision is not None
     with pytest.raises(MemberRemoved):
         await within(member.supervision, 15)
-    joining.removed(member.config)  # the manager's process does this when it is removed
-    assert not joining.begun(member.config)
+    joining.record_removal(member.config)  # the manager's process does this when it is removed
+    assert not joining.is_initialized(member.config)
     await member.stop()
     with pytest.raises(PermissionDenied, match="m2 does not have the manager role"):
         await cluster.join(member)
     await cluster.role("m2", "manager")
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2"]
-    assert joining.held(member.config) not in ("", previous)
-    assert joining.begun(member.config)
+    assert joining.stored_member_id(member.config) not in ("", previous)
+    assert joining.is_initialized(member.config)
     assert (member.config.directory / "former" / "member").exists(), "what it had is put aside"
 
 
@@ -288,12 +288,12 @@ async def test_a_manager_whose_data_are_lost_gets_a_new_member(cluster: Cluster)
     for _ in range(2):
         await cluster.join(await cluster.new())
     member = cluster.group.members[2]
-    previous = joining.held(member.config)
+    previous = joining.stored_member_id(member.config)
     await member.stop()
     shutil.rmtree(member.config.directory)
     await cluster.join(member)
     assert await voters(cluster.store) == ["m1", "m2", "m3"]
-    assert joining.held(member.config) != previous
+    assert joining.stored_member_id(member.config) != previous
     assert len(await Membership(cluster.store.client).members()) == 3
 
 
@@ -301,7 +301,7 @@ async def test_an_unused_learner_is_replaced_by_the_next_joining_manager(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A manager that dies after it was added, but before it started etcd, leaves a learner without a name."""
-    monkeypatch.setattr(module, "LEARNER_TIME", 1.0)
+    monkeypatch.setattr(module, "LEARNER_TIMEOUT", 1.0)
     lost = await cluster.new()
     await cluster.ask(lost)("Raft.Join", JoinRaftRequest(peer_url=lost.config.peer_url))
     await cluster.join(await cluster.new())
@@ -324,7 +324,7 @@ async def test_a_sole_manager_does_not_ask_others_whether_it_is_a_member(tmp_pat
         asked.append(looks)
         return JoinRaftResponse(member_id="2")
 
-    await within(joining.watch_place(member.config, lambda: member.tls, ask, others, period=0.001), 20)
+    await within(joining.watch_membership(member.config, lambda: member.tls, ask, others, period=0.001), 20)
     assert asked == [21]
 
 
@@ -334,7 +334,7 @@ async def test_a_manager_detects_its_removal_without_being_notified(cluster: Clu
         await cluster.join(await cluster.new())
     member = cluster.group.members[1]
     watching = asyncio.create_task(
-        joining.watch_place(member.config, lambda: member.tls, cluster.ask(member), period=0.2)
+        joining.watch_membership(member.config, lambda: member.tls, cluster.ask(member), period=0.2)
     )
     await member.stop()
     await Membership(cluster.store.client).remove("m2")

@@ -129,7 +129,7 @@ async def test_a_candidate_whose_lease_expired_before_it_campaigned_gets_a_new_l
         await member.start()
         store = member.store()
         election = store._election  # pyright: ignore[reportPrivateUsage]
-        enlist, leases = election._enlist, list[int]()  # pyright: ignore[reportPrivateUsage]
+        enlist, leases = election._register, list[int]()  # pyright: ignore[reportPrivateUsage]
 
         async def late(key: bytes, candidate: str, lease: int) -> int:
             leases.append(lease)
@@ -137,7 +137,7 @@ async def test_a_candidate_whose_lease_expired_before_it_campaigned_gets_a_new_l
                 await store.client.call(LEASE_REVOKE, pb.LeaseRevokeRequest(ID=lease))
             return await enlist(key, candidate, lease)
 
-        monkeypatch.setattr(election, "_enlist", late)
+        monkeypatch.setattr(election, "_register", late)
         async with asyncio.timeout(30), store.campaign("one", ttl=30) as leadership:
             await store.commit([Put(task("t"))], leadership.fence)
         assert len(leases) == 2
@@ -150,7 +150,7 @@ async def test_leadership_moves_to_a_longer_lease_when_the_store_grows(
     tmp_path: Path, root: KeyPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(etcd_election, "_SIZE_CHECK", 0.05)
-    monkeypatch.setattr(etcd_election, "_OBJECTS_A_SECOND", 10)
+    monkeypatch.setattr(etcd_election, "_OBJECTS_PER_LEASE_SECOND", 10)
     member = Member(tmp_path, root)
     try:
         await member.start()
@@ -185,13 +185,13 @@ async def test_a_barrier_refuses_what_was_sent_before_and_not_what_is_sent_after
             fence = leadership.fence
             # Simulates a transaction that is still queued in etcd when its sender gives up.
             delayed = store._transaction([Put(task("late"))], [], fence)  # pyright: ignore[reportPrivateUsage]
-            store._doubtful.add(fence.key)  # pyright: ignore[reportPrivateUsage]
+            store._uncertain_terms.add(fence.key)  # pyright: ignore[reportPrivateUsage]
             await store.list()
             answer = await store.client.call(TXN, delayed)
             assert not answer.succeeded
             await store.commit([Put(task("t1"))], fence)
             await other.commit([Put(task("t2"))], fence)
-            store._doubtful.add(fence.key)  # pyright: ignore[reportPrivateUsage]
+            store._uncertain_terms.add(fence.key)  # pyright: ignore[reportPrivateUsage]
             results = await asyncio.gather(
                 *(store.commit([Put(task(f"p{n}"))], fence) for n in range(8)),
                 *(other.commit([Put(task(f"o{n}"))], fence) for n in range(8)),

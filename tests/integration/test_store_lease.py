@@ -19,7 +19,7 @@ async def test_a_lease_outlasts_its_time_while_it_is_renewed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seldom: float
 ) -> None:
     """With rare renewals, no stream stays open between them, because that would wake an idle machine needlessly."""
-    monkeypatch.setattr(etcd_lease, "SELDOM", seldom)
+    monkeypatch.setattr(etcd_lease, "CLOSE_STREAM_INTERVAL", seldom)
     group = Group(tmp_path, new_root())
     try:
         store = group.store(await group.first())
@@ -39,9 +39,9 @@ async def test_a_lease_outlasts_its_time_while_it_is_renewed(
 async def test_a_long_lease_is_not_mistaken_for_a_hung_process(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(etcd_lease, "HUNG", 1.5)
-    monkeypatch.setattr(etcd_lease, "ASKED", 0.3)
-    monkeypatch.setattr(etcd_lease, "LONGEST_PAUSE", 1.0)
+    monkeypatch.setattr(etcd_lease, "HUNG_AFTER", 1.5)
+    monkeypatch.setattr(etcd_lease, "LOOP_CHECK_PERIOD", 0.3)
+    monkeypatch.setattr(etcd_lease, "MAX_INTERVAL", 1.0)
     group = Group(tmp_path, new_root())
     try:
         store = group.store(await group.first())

@@ -23,7 +23,7 @@ from manager.planner import Planner
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Reconciler, State, View
 from manager.store import Change, Fence, Put
-from manager.volumes.mover import noted, to_copy
+from manager.volumes.mover import record_move, to_copy
 from node_agent.tables import Tables
 from pyswarm.clock import IdSource, SeededIds
 from pyswarm.errors import PyswarmError, Unavailable
@@ -237,7 +237,7 @@ class Manager:
                     cluster.disks.copied(volume.spec.name, volume.node_id, volume.move.to)
                 phase = "copied" if volume.move.phase == "copying" else "finished"
                 done = replace(volume.move, phase=phase)
-                await controller.submit(lambda tx, volume=volume, done=done: noted(tx, volume, done))
+                await controller.submit(lambda tx, volume=volume, done=done: record_move(tx, volume, done))
 
     async def _serve(self, controller: Controller, dispatcher: Dispatcher) -> None:
         """Start serving once the state is loaded, as a real manager does."""

@@ -127,9 +127,9 @@ def _ignore_availability(node: Node, service: Service) -> bool:
 
 
 MUTANTS: dict[str, Bug] = {
-    "a successor does not wait for its predecessor to stop": _set(slots, "_stopped_by", _always(0.0)),
+    "a successor does not wait for its predecessor to stop": _set(slots, "_stop_deadline", _always(0.0)),
     "timers are lost": _set(slots.ServiceContext, "wake_at", _always(None)),
-    "tasks stay on nodes that are down": _set(constraints, "_leave_down_node", _always([])),
+    "tasks stay on nodes that are down": _set(constraints, "_evict_from_down_node", _always([])),
     "tasks stay on drained nodes": _set(constraints, "_shut_down", _always([])),
     "scaling down shuts down, but does not remove": _set(
         slots.ServiceContext, "remove", _keep_slot_as_history
@@ -149,7 +149,7 @@ MUTANTS: dict[str, Bug] = {
     "depends_on is not waited for": _set(slots, "unmet", _always(None)),
     "running tasks are reaped": _set(reaper, "reapable", _reap_unless_preparing),
     "task history is never pruned": _set(reaper, "_reap_slot", _always([])),
-    "a removed service's tasks are left": _set(reaper, "_dismiss_service", _always([])),
+    "a removed service's tasks are left": _set(reaper, "_remove_service", _always([])),
     "a job forgets the slots that wait for their delay": _set(jobs_state, "_delayed", _always(False)),
     "global services stay where they do not fit any more": _set(global_, "keeps_tasks", _always(True)),
     "a returning node is not noticed": _set(services, "_keys_of_node", _always([])),
@@ -175,9 +175,9 @@ MUTANTS: dict[str, Bug] = {
     "a command waits for nodes that are down": _set(progress, "lost", _always(False)),
     "a command takes every new spec version for a change": _set(progress, "Matcher", _VersionMatcher),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
-    "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
+    "start-first waits for room that the old task has": _set(update, "_free_capacity", _always(None)),
     "an update stops a task whose successor fits nowhere": _set(
-        capacity.CapacityCheck, "without", _always(None)
+        capacity.CapacityCheck, "reason_after_stop", _always(None)
     ),
     "an update that was paused for lack of capacity never resumes": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),

@@ -84,13 +84,13 @@ def test_a_digest_that_a_user_rolled_back_is_not_deployed_again(swarm):
 
 
 def test_a_stale_local_image_is_not_deployed_while_the_registry_is_down(swarm, monkeypatch):
-    monkeypatch.setattr(auto_update, "RETRY", 0.0)
+    monkeypatch.setattr(auto_update, "RETRY_DELAY", 0.0)
 
     def troubles() -> set[str]:
         return swarm.objects(lambda view: {each.trouble for each in view.all(ImageWatch)})
 
     push(swarm, 2, warning="the registry is down")
-    assert check(swarm, rounds=auto_update.PATIENCE + 1) == [pinned(1)] * 3
+    assert check(swarm, rounds=auto_update.SILENT_RETRIES + 1) == [pinned(1)] * 3
     assert troubles() == {"the registry is down"}
     push(swarm, 1)
     check(swarm)

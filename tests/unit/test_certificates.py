@@ -178,7 +178,7 @@ def test_orders_to_lets_encrypt_are_limited_in_concurrency_and_rate() -> None:
     planning = Planning(*(f"site{number}.pyswarm.dev" for number in range(260)), settings=AcmeSettings())
     ordered = 0
     while hosts := planning.open_orders():
-        assert len(hosts) <= reconciler.AT_ONCE
+        assert len(hosts) <= reconciler.MAX_OPEN_ORDERS
         planning.issue(hosts[0])
         ordered += 1
     assert ordered == reconciler.PACE_ORDERS
@@ -188,7 +188,7 @@ def test_orders_to_lets_encrypt_are_limited_in_concurrency_and_rate() -> None:
 def test_the_ca_cannot_postpone_a_renewal_until_expiry() -> None:
     planning = Planning(HOST)
     planning.issue()
-    planning.put(schedule.advised(planning.record(), NOW + 100 * DAY, NOW))
+    planning.put(schedule.with_suggested_renewal(planning.record(), NOW + 100 * DAY, NOW))
     assert planning.next_order() == 75 * DAY
 
 

@@ -11,9 +11,9 @@ import pytest
 
 from manager import controller as module
 from manager.controller import Controller
-from manager.dispatcher.records import still_down
+from manager.dispatcher.records import shift_down_times
 from manager.orchestrator import reconcilers
-from manager.orchestrator.clock_skew import SETTLED
+from manager.orchestrator.clock_skew import STABLE_AFTER
 from manager.orchestrator.volume_replication import backups_due
 from manager.planner import Transaction
 from manager.state import State, View
@@ -108,7 +108,7 @@ def _in_state(task: Task, state: TaskState) -> Task:
 @asynccontextmanager
 async def leading(store: MemoryStore, wall: WallClock) -> AsyncGenerator[Leader]:
     ids = SeededIds(int(wall.time))
-    controller = Controller(store, State(ids), reconcilers(), wall, set_forward=still_down)
+    controller = Controller(store, State(ids), reconcilers(), wall, set_forward=shift_down_times)
     work = asyncio.ensure_future(controller.run())
     try:
         await controller.loaded.wait()
@@ -155,7 +155,7 @@ async def assert_nothing_is_delayed(leader: Leader, wall: WallClock) -> None:
     )
     assert await leader.controller.read(lambda view: newest(view).backoff) == 2
     runs = await leader.controller.read(iteration)
-    wall.advance(SETTLED)
+    wall.advance(STABLE_AFTER)
     await leader.until(lambda view: _last_run(view) <= wall.time, "the clock is taken to be right")
     wall.advance(HOUR)
     await leader.until(lambda view: iteration(view) == runs + 1, "the job runs at the next hour")
@@ -166,7 +166,7 @@ async def assert_nothing_is_delayed(leader: Leader, wall: WallClock) -> None:
 
 @pytest.mark.parametrize("ahead", [HOUR, YEAR])
 async def test_a_clock_that_was_ahead_delays_nothing(monkeypatch: pytest.MonkeyPatch, ahead: float) -> None:
-    monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
+    monkeypatch.setattr(module, "MAX_SLEEP", 0.01)
     wall, store = WallClock(), MemoryStore()
     async with leading(store, wall) as leader:
         for obj in (NODE, WEB, HOURLY):
@@ -180,7 +180,7 @@ async def test_a_clock_that_was_ahead_delays_nothing(monkeypatch: pytest.MonkeyP
 async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
+    monkeypatch.setattr(module, "MAX_SLEEP", 0.01)
     store, right, wrong = MemoryStore(), WallClock(), WallClock(NOON + 60 + YEAR)
     async with leading(store, right) as leader:
         for obj in (NODE, WEB, HOURLY):
@@ -192,7 +192,7 @@ async def test_a_previous_leader_whose_clock_was_ahead_delays_nothing(
 
 
 async def test_a_machine_that_boots_with_an_old_time_repeats_no_job(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
+    monkeypatch.setattr(module, "MAX_SLEEP", 0.01)
     store, wall = MemoryStore(), WallClock()
     async with leading(store, wall) as leader:
         for obj in (NODE, WEB, HOURLY):
@@ -221,7 +221,7 @@ async def test_setting_the_clock_does_not_trigger_an_early_failover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """An isolated node stops its tasks by its own clock, and must have done so before their volumes fail over."""
-    monkeypatch.setattr(module, "LONGEST_WAIT", 0.01)
+    monkeypatch.setattr(module, "MAX_SLEEP", 0.01)
     wall = WallClock()
     home = replace(NODE, status=NodeStatus(state=NodeState.DOWN, since=wall.time))
     failover_node = Node(id="n2", spec=NodeSpec(name="n2"), status=NodeStatus(state=NodeState.READY))

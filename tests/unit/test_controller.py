@@ -214,7 +214,7 @@ async def test_a_stale_write_is_retried_on_the_current_state() -> None:
 
 
 async def test_a_request_that_stays_stale_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "RELOAD_PAUSE", 0.0)
+    monkeypatch.setattr(module, "RELOAD_RETRY_DELAY", 0.0)
     async with running() as rig:
         for _ in range(module.MAX_ATTEMPTS):
             rig.store.refuse(StaleWrite("a service named web exists already"))
@@ -490,7 +490,7 @@ STEPS = st.lists(
 def test_under_random_faults_the_state_equals_the_store(
     monkeypatch: pytest.MonkeyPatch, steps: list[tuple[str, int]], size: int
 ) -> None:
-    monkeypatch.setattr(module, "RELOAD_PAUSE", 0.0)
+    monkeypatch.setattr(module, "RELOAD_RETRY_DELAY", 0.0)
     monkeypatch.setattr(module, "MAX_CHANGES", size)
 
     def delete(name: str) -> Callable[[Transaction], None]:

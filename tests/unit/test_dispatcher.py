@@ -14,7 +14,7 @@ import pytest
 from manager.dispatcher import machines
 from manager.dispatcher import service as module
 from manager.dispatcher.records import merged
-from manager.dispatcher.service import LONE_PERIOD
+from manager.dispatcher.service import SINGLE_NODE_PERIOD
 from pyswarm.api import (
     AssignmentsRequest,
     Demand,
@@ -89,13 +89,13 @@ async def test_registration_marks_the_node_ready_and_returns_its_record() -> Non
         first, _ = await register(leader, "n1")
         assert first.node == await leader.node("n1")
         assert first.node is not None and first.node.status.state == NodeState.READY
-        assert (first.heartbeat_period, first.managers) == (LONE_PERIOD, ("10.0.0.1:2378",))
+        assert (first.heartbeat_period, first.managers) == (SINGLE_NODE_PERIOD, ("10.0.0.1:2378",))
 
 
 async def test_a_single_node_sends_heartbeats_rarely_until_another_joins() -> None:
     async with leading(objects=[node("n1")]) as leader:
         first, _ = await register(leader, "n1")
-        assert first.heartbeat_period == LONE_PERIOD
+        assert first.heartbeat_period == SINGLE_NODE_PERIOD
         await leader.put(node("n2"))
         beat = HeartbeatRequest(session_id=first.session_id)
         assert (await leader.dispatcher.heartbeat(beat, peer("n1"))).period == 0.1
@@ -157,10 +157,12 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
             assert message.heartbeat_period == 0.1
             session = leader.dispatcher._sessions["n1"]  # pyright: ignore[reportPrivateUsage]
             overdue = leader.dispatcher._overdue  # pyright: ignore[reportPrivateUsage]
-            assert not overdue(session, session.last_beat + 1.9 * LONE_PERIOD), "it beats rarely still"
-            assert overdue(session, session.last_beat + 2.1 * LONE_PERIOD)
+            assert not overdue(session, session.last_heartbeat + 1.9 * SINGLE_NODE_PERIOD), (
+                "it beats rarely still"
+            )
+            assert overdue(session, session.last_heartbeat + 2.1 * SINGLE_NODE_PERIOD)
             await beat(leader, first, "n1")
-            assert overdue(session, session.last_beat + 0.3), "now it knows"
+            assert overdue(session, session.last_heartbeat + 0.3), "now it knows"
         finally:
             watch.cancel()
             await asyncio.gather(watch, return_exceptions=True)
@@ -177,7 +179,7 @@ async def test_an_agent_without_heartbeats_gets_extra_time_while_its_machine_ans
         return {REQUEST.addr}
 
     async with leading(objects=[node("n1"), node("n2")]) as leader:
-        leader.dispatcher._answering = answering  # pyright: ignore[reportPrivateUsage]
+        leader.dispatcher._probe_hosts = answering  # pyright: ignore[reportPrivateUsage]
         _, kept = await register(leader, "n1")
         watch = asyncio.ensure_future(leader.dispatcher.watch_heartbeats())
         assert await until_down(leader, "n1") >= 0.75, "but not for ever"
@@ -420,7 +422,7 @@ async def test_a_second_stream_takes_over_and_outlives_the_first() -> None:
 async def test_only_the_agent_that_does_not_read_is_disconnected(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "QUEUE", 3)
+    monkeypatch.setattr(module, "QUEUE_SIZE", 3)
     async with leading(objects=[node("n1")]) as leader:
         session, kept = await register(leader, "n1")
         stream = await assignments(leader, session, "n1")
@@ -545,7 +547,7 @@ async def test_an_announced_restart_keeps_the_node_ready_while_its_machine_answe
         await messages.aclose()
         if new_leader:
             leader.dispatcher._drop("n1")
-        leader.dispatcher._answering = answering
+        leader.dispatcher._probe_hosts = answering
         async with run_concurrently(leader.dispatcher.watch_heartbeats()):
             await until_down(leader, "n1")
         assert probes == 6
@@ -566,7 +568,7 @@ async def test_an_announced_restart_that_never_ends_marks_the_node_down(monkeypa
         request = HeartbeatRequest(session_id=session.session_id, restarting=True)
         await leader.dispatcher.heartbeat(request, peer("n1"))
         await messages.aclose()
-        leader.dispatcher._answering = answering
+        leader.dispatcher._probe_hosts = answering
         async with run_concurrently(leader.dispatcher.watch_heartbeats()):
             await until_down(leader, "n1")
         assert (await leader.node("n1")).status.answers

@@ -241,7 +241,7 @@ async def test_an_operator_cannot_use_another_stacks_secret_or_read_its_requests
             command = NodeCommand(
                 verb="proxy.logs", args=json.dumps({"routes": [f"{s.id}@a.test" for s in services]})
             )
-            return c.leader.controller.read(lambda view: c.api._judge(view, command, ann))
+            return c.leader.controller.read(lambda view: c.api._authorize_first(view, command, ann))
 
         await read(web)
         with pytest.raises(PermissionDenied):

@@ -40,10 +40,10 @@ def desired_state_change(task: Task, desired: TaskState = S.SHUTDOWN) -> Changed
 
 
 def begin(
-    draining: ConnectionDraining, *changes: Changed, deaf: Iterable[str] = (), **deltas: Assignments
+    draining: ConnectionDraining, *changes: Changed, disconnected: Iterable[str] = (), **deltas: Assignments
 ) -> Mapping[str, tuple[int, tuple[str, ...]]]:
     """Return what each node is asked to acknowledge, and which of its tasks are released immediately."""
-    sent = draining.begin(changes, deltas, deaf)
+    sent = draining.begin(changes, deltas, disconnected)
     assert {id: replace(delta, acknowledge=0, released=()) for id, delta in sent.items()} == deltas
     return {id: (delta.acknowledge, delta.released) for id, delta in sent.items()}
 
@@ -70,7 +70,7 @@ def test_released_immediately_when_no_other_node_sends_to_the_task() -> None:
 def test_a_disconnected_node_prevents_an_early_release() -> None:
     draining = ConnectionDraining()
     assert begin(
-        draining, desired_state_change(running()), own=NETWORK_DELTA, a=NETWORK_DELTA, deaf=["away"]
+        draining, desired_state_change(running()), own=NETWORK_DELTA, a=NETWORK_DELTA, disconnected=["away"]
     )["own"] == (0, ())
     assert draining.applied("a", 1) == {}
 

@@ -12,7 +12,7 @@ from manager.raft.etcd_config import EtcdConfig, arguments
 from manager.raft.etcd_errors import MemberRemoved, PeersUnreachable, diagnose
 from manager.raft.versions import check_data, check_group, check_version, parse_version
 from manager.store import Change, Delete, Put
-from manager.store.layout import Keys, in_parts, name_steps, successor
+from manager.store.layout import Keys, in_parts, name_steps, prefix_end
 from pyswarm.errors import Conflict, Fatal, Unavailable
 from pyswarm.objects import Config, Meta, Service, Task
 from pyswarm.specs import ConfigSpec, RaftSettings, ServiceSpec
@@ -214,7 +214,7 @@ def test_keys() -> None:
     for unknown in (b"/p/obj/gadget/x", b"/p/obj/task/", b"/p/obj/"):
         with pytest.raises(Fatal, match="does not know"):
             keys.parse(unknown)
-    assert successor(b"/p/obj/") == b"/p/obj0"
+    assert prefix_end(b"/p/obj/") == b"/p/obj0"
 
 
 def test_kinds_unknown_to_0_2_0_are_stored_outside_the_prefix_that_it_reads() -> None:
@@ -256,13 +256,13 @@ def test_large_writes_are_split_into_parts_within_the_limits() -> None:
 
 def test_raft_log_settings_are_saved_for_the_next_start(tmp_path: Path) -> None:
     config = EtcdConfig(name="m1", directory=HERE, address="10.0.0.1")
-    assert log_settings.kept(tmp_path) == RaftSettings()
+    assert log_settings.load(tmp_path) == RaftSettings()
     assert flags(config)["snapshot-count"] == "10000" and "max-snapshots" not in flags(config)
     wanted = RaftSettings(snapshot_interval=5000, keep_old_snapshots=2, slow_follower_entries=1200)
-    log_settings.keep(tmp_path, wanted)
-    assert log_settings.kept(tmp_path) == wanted
+    log_settings.save(tmp_path, wanted)
+    assert log_settings.load(tmp_path) == wanted
     (tmp_path / "log-settings.json").write_text("{")
-    assert log_settings.kept(tmp_path) == RaftSettings()
+    assert log_settings.load(tmp_path) == RaftSettings()
     for version, name in (
         ((3, 4, 23), ""),
         ((3, 5, 16), "experimental-snapshot-catchup-entries"),

@@ -70,7 +70,7 @@ def test_the_external_ca_gets_swarmkits_request_and_signs_it(server: CfsslServer
 
 async def test_workers_and_users_get_certificates_too(server: CfsslServer) -> None:
     authority, cluster = external_ca_cluster(server)
-    cert = await authority.sign_soon(cluster, request(), Node(id="w1"))
+    cert = await authority.sign_async(cluster, request(), Node(id="w1"))
     assert pki.identity(cert).role == "worker"
     assert pki.identity(authority.sign_client(cluster, "laptop", request())).role == "client"
     with pytest.raises(Conflict, match="uses an external CA"):

@@ -55,7 +55,7 @@ def manager(tmp_path, project, monkeypatch):  # noqa: F811
     facts, run = cli_manager._facts, tmp_path / "run"
     places = {"state_dir": str(project), "run_dir": str(run), "inner_socket": str(run / "pyswarm.sock")}
     monkeypatch.setattr(cli_manager, "_facts", lambda node: replace(facts(node), **places))
-    monkeypatch.setattr(follower, "RETRY", 0.01)
+    monkeypatch.setattr(follower, "RETRY_DELAY", 0.01)
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     with running(run) as found:
         yield found

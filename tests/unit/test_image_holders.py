@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.dispatcher.images import MOST_ASKED, holders
+from manager.dispatcher.images import MAX_CANDIDATES, holders
 from node_agent.images.manifests import config_of, members_of, proven
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import ManagerStatus, Node, NodeState, TaskState
@@ -77,7 +77,7 @@ def test_a_node_may_fetch_only_the_images_of_its_own_tasks() -> None:
 def test_the_number_of_sources_is_limited() -> None:
     rounds = cluster(manager("m1", leader=True), **{f"n{i:02}": TaskState.RUNNING for i in range(40)})
     asked = holders(rounds.view, IMAGE, "asker")
-    assert len(asked) == MOST_ASKED
+    assert len(asked) == MAX_CANDIDATES
     assert asked[0] == "m1"
 
 

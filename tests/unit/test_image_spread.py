@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.image_prefetch import ImagePrefetch
-from manager.dispatcher.images import PER_SOURCE, ImageRelay
+from manager.dispatcher.images import MAX_PER_SOURCE, ImageRelay
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
@@ -83,7 +83,7 @@ async def test_twenty_nodes_get_the_image_from_each_other() -> None:
         ) as running:
             for transfers in (2, 6, 12):
                 sources = Counter([(await agents.asked.get())[0] for _ in range(transfers)])
-                assert max(sources.values()) == PER_SOURCE
+                assert max(sources.values()) == MAX_PER_SOURCE
                 gate, agents.gate = agents.gate, asyncio.Event()
                 gate.set()
             await asyncio.gather(*running[-20:])

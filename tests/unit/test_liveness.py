@@ -8,7 +8,7 @@ import socket
 import pytest
 
 from manager.raft import liveness
-from manager.raft.liveness import Sign, answering, probe, until_gone
+from manager.raft.liveness import ProbeResult, probe, responding_hosts, until_gone
 
 
 @pytest.fixture(autouse=True)
@@ -31,10 +31,10 @@ async def settled(watch: asyncio.Task[None], seconds: float) -> bool:
 async def test_a_paused_manager_is_alive_and_a_refused_connection_means_dead() -> None:
     server, address = listening()  # nothing calls accept, but the kernel still completes the connection
     with server:
-        assert probe(address) is Sign.ANSWERED
+        assert probe(address) is ProbeResult.ANSWERED
         watch = asyncio.create_task(until_gone(address))
         assert not await settled(watch, 0.2)
-    assert probe(address) is Sign.REFUSED
+    assert probe(address) is ProbeResult.REFUSED
     assert await settled(watch, 5)
 
 
@@ -51,10 +51,18 @@ async def test_an_address_that_has_never_answered_is_not_considered_dead() -> No
 
 async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch) -> None:
     """The probe results are scripted. The end-to-end tests cover a network that really drops packets."""
-    signs = iter([Sign.ANSWERED, Sign.SILENT, Sign.ANSWERED, Sign.SILENT, Sign.SILENT])
-    seen: list[Sign] = []
+    signs = iter(
+        [
+            ProbeResult.ANSWERED,
+            ProbeResult.SILENT,
+            ProbeResult.ANSWERED,
+            ProbeResult.SILENT,
+            ProbeResult.SILENT,
+        ]
+    )
+    seen: list[ProbeResult] = []
 
-    def told(address: str) -> Sign:
+    def told(address: str) -> ProbeResult:
         seen.append(next(signs))
         return seen[-1]
 
@@ -65,5 +73,7 @@ async def test_only_repeated_timeouts_mean_dead(monkeypatch: pytest.MonkeyPatch)
 
 
 async def test_a_machine_with_a_closed_port_still_counts_as_answering() -> None:
-    assert await answering({"127.0.0.1", "224.0.0.1"}) == {"127.0.0.1"}, "the other is nobody's address"
-    assert await answering(()) == set()
+    assert await responding_hosts({"127.0.0.1", "224.0.0.1"}) == {"127.0.0.1"}, (
+        "the other is nobody's address"
+    )
+    assert await responding_hosts(()) == set()

@@ -173,7 +173,7 @@ async def test_a_slow_reader_applies_backpressure_to_the_agent(broker: LogBroker
             await anext(answers)
             for _ in range(50):
                 await asyncio.sleep(0)
-            assert sent <= module.QUEUE + 3
+            assert sent <= module.QUEUE_SIZE + 3
             assert len([a async for a in answers]) == 4_999
 
 

@@ -41,7 +41,7 @@ def quick(swarm, monkeypatch):
     monkeypatch.setattr(watcher, "PERIOD", 0.02)
     monkeypatch.setattr(watcher, "OPEN_AFTER", 0.0)
     monkeypatch.setattr(watcher, "RESOLVE_AFTER", 0.0)
-    monkeypatch.setattr(delivery, "FIRST_RETRY", 0.05)
+    monkeypatch.setattr(delivery, "FIRST_RETRY_DELAY", 0.05)
 
 
 def new_watcher(swarm) -> watcher.Watcher:
@@ -67,7 +67,7 @@ def channel(swarm, name: str = "ops") -> Channel:
 
 def told(swarm, name: str = "ops") -> list[str]:
     """Let a new leader check the cluster once, and return the titles in the channel's outbox."""
-    call(swarm, new_watcher(swarm)._look())
+    call(swarm, new_watcher(swarm)._scan())
     return [each.title for each in channel(swarm, name).outbox]
 
 

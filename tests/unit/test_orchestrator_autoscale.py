@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.orchestrator.autoscale import PERIOD, STALE, Autoscaler, Meter, TaskUse
+from manager.orchestrator.autoscale import PERIOD, STALE_AFTER, Autoscaler, Meter, TaskUse
 from manager.state import State
 from pyswarm.clock import SeededIds
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task, TaskState, TaskStatus
@@ -84,7 +84,7 @@ def test_tasks_without_usage_data_dampen_scaling() -> None:
 
 def test_without_recent_usage_data_nothing_changes() -> None:
     assert decide(service(4, Autoscale(cpu=0.5)), {}, 4).autoscale_status is None
-    old = {id: replace(use, at=NOW - STALE - 1) for id, use in cores(9.0, 9.0).items()}
+    old = {id: replace(use, at=NOW - STALE_AFTER - 1) for id, use in cores(9.0, 9.0).items()}
     assert decide(service(2, Autoscale(cpu=0.5)), old, 2).autoscale_status is None
 
 

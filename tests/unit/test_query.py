@@ -161,7 +161,7 @@ def test_in_use() -> None:
 
 
 def test_the_pages_of_a_long_list_add_up_to_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(query, "PAGE", 3)
+    monkeypatch.setattr(query, "PAGE_SIZE", 3)
     tasks = [Task(id=f"t{n:02}", service_name="web", slot=n // 2) for n in range(10)]
     state = State(SeededIds())
     state.load(tasks, 1)

@@ -16,10 +16,10 @@ from manager.raft.roles import (
     Joiner,
     Promote,
     Remove,
+    check_address_free,
+    existing_member,
     keeps_quorum,
     next_step,
-    place,
-    refuse_taken,
     with_health,
 )
 from pyswarm.errors import Conflict
@@ -124,11 +124,13 @@ def test_one_learner_at_a_time() -> None:
 
 def test_a_joining_manager_is_matched_to_its_member() -> None:
     started, waiting = member("b", "7", learner=True), unnamed("8", "https://b:2380")
-    assert place(joiner("b"), [member("a"), waiting]) == waiting
-    assert place(joiner("b", "7"), [member("a"), started]) == started
-    assert place(joiner("b"), [member("a"), started]) is None, "it has no data of it any more"
-    assert place(joiner("b", "6"), [member("a"), started]) is None, "its data are of a former member"
-    assert place(joiner("c"), [member("a"), waiting]) is None
+    assert existing_member(joiner("b"), [member("a"), waiting]) == waiting
+    assert existing_member(joiner("b", "7"), [member("a"), started]) == started
+    assert existing_member(joiner("b"), [member("a"), started]) is None, "it has no data of it any more"
+    assert existing_member(joiner("b", "6"), [member("a"), started]) is None, (
+        "its data are of a former member"
+    )
+    assert existing_member(joiner("c"), [member("a"), waiting]) is None
 
 
 @pytest.mark.parametrize("learner", [True, False])
@@ -149,11 +151,11 @@ def test_a_lost_member_is_not_replaced_at_the_cost_of_the_quorum() -> None:
 def test_an_address_is_not_given_twice() -> None:
     rival = Joiner("z", "https://b:2380")
     with pytest.raises(Conflict, match="demote b"):
-        refuse_taken(rival, [member("a"), member("b")], [manager("a"), manager("b"), manager("z")])
+        check_address_free(rival, [member("a"), member("b")], [manager("a"), manager("b"), manager("z")])
     nodes = [manager("a"), worker("b"), manager("z")]
-    refuse_taken(rival, [member("a"), member("b")], nodes)
+    check_address_free(rival, [member("a"), member("b")], nodes)
     assert next_step([manager("a"), manager("b"), manager("z")], [member("a"), member("b")], [rival]) is None
-    refuse_taken(joiner("b"), [member("b")], [manager("b")])
+    check_address_free(joiner("b"), [member("b")], [manager("b")])
 
 
 # ---------------------------------------------------------------------------------------- convergence
@@ -196,10 +198,10 @@ def test_any_membership_converges_to_the_desired_one(roles: list[str], held: lis
         if step is not None:
             assert not isinstance(step, Remove) or step.member.learner or keeps_quorum(members, step.member)
             members = _apply(step, members, number)
-        starting = [j for j in asking if (mine := place(j, members)) and not mine.name]
+        starting = [j for j in asking if (mine := existing_member(j, members)) and not mine.name]
         # otherwise it was killed before it started, and asks to join again
         if starting and chance.random() < 0.7:
-            mine = place(starting[0], members)
+            mine = existing_member(starting[0], members)
             assert mine is not None
             data[starting[0].node_id] = mine.id
             members = [

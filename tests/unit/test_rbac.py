@@ -15,7 +15,7 @@ import pytest
 from manager.control.auth import command_permissions, passwords, privileges, users
 from manager.control.auth.authorization import Guard
 from manager.control.auth.login_rate_limit import LoginRateLimiter
-from manager.control.auth.rbac import NEEDS, RANK, Access, access_of
+from manager.control.auth.rbac import RANK, REQUIRED_ROLES, Access, access_of
 from pyswarm.api import (
     METHODS,
     CreateRequest,
@@ -154,7 +154,7 @@ CONTROL = [method for method in METHODS if method.service == "Control"]
 
 
 def test_every_method_says_which_role_it_needs():
-    assert set(NEEDS) == {method.name for method in CONTROL}
+    assert set(REQUIRED_ROLES) == {method.name for method in CONTROL}
 
 
 def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
@@ -164,7 +164,7 @@ def test_node_commands_need_an_administrator_unless_a_rule_allows_them():
     operator = Access(name="bob", grants=(Grant(role="operator"),))
     for verb in known - set(command_permissions.RULES):
         with pytest.raises(PermissionDenied, match="requires the admin role"):
-            command_permissions.judge(operator, None, NodeCommand(verb=verb))
+            command_permissions.authorize(operator, None, NodeCommand(verb=verb))
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
     makers |= {verb for verb in known if verb.startswith("docker.")}  # access to Docker's socket equals root
     assert not makers & set(command_permissions.RULES), (
@@ -181,7 +181,7 @@ async def test_each_role_calls_what_the_table_allows_and_nothing_else():
                 refused = isinstance(
                     error, PermissionDenied
                 ) and f"may not call the API method {method.name}:" in str(error)
-                assert refused == (RANK[role] < RANK[NEEDS[method.name]]), (role, method.name, error)
+                assert refused == (RANK[role] < RANK[REQUIRED_ROLES[method.name]]), (role, method.name, error)
 
 
 async def test_an_unknown_user_can_call_nothing():
@@ -441,10 +441,10 @@ async def test_users_see_only_their_own_volumes_on_a_node():
         async def received(access):
             command = NodeCommand(verb="volume.ls")
             await c.leader.controller.read(
-                lambda view: command_permissions.judge(access(view), view, command)
+                lambda view: command_permissions.authorize(access(view), view, command)
             )
             found = await c.leader.controller.read(
-                lambda view: command_permissions.shown(access(view), view, command.verb, reply)
+                lambda view: command_permissions.filter_reply(access(view), view, command.verb, reply)
             )
             return [row["Name"] for row in json.loads(found.text)]
 
@@ -554,12 +554,12 @@ async def test_secret_data_is_shown_to_no_user():
 
 async def test_password_guessing_is_rate_limited(monkeypatch):
     monkeypatch.setattr(
-        users.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
+        users.passwords, "matches", lambda password, stored: password == "right" and bool(stored)
     )
     async with cluster() as c:
         await c.user("ann", SHOP, password="correct horse battery")
         for name in ("ann", "nobody", "ann", "ann", "ann", "ann"):
-            with pytest.raises(PermissionDenied, match=users.WRONG):
+            with pytest.raises(PermissionDenied, match=users.BAD_CREDENTIALS):
                 await c.sign_in(name, "guess")
         with pytest.raises(PermissionDenied, match="too many wrong passwords"):
             await c.sign_in("ann", "right")
@@ -569,8 +569,10 @@ async def test_password_guessing_is_rate_limited(monkeypatch):
 def test_a_password_is_verified_by_its_salted_hash(monkeypatch):
     monkeypatch.undo()
     stored = passwords.digest("correct horse battery")
-    assert passwords.fits("correct horse battery", stored) and not passwords.fits("correct hors", stored)
-    assert stored != passwords.digest("correct horse battery") and not passwords.fits("", b"")
+    assert passwords.matches("correct horse battery", stored) and not passwords.matches(
+        "correct hors", stored
+    )
+    assert stored != passwords.digest("correct horse battery") and not passwords.matches("", b"")
 
 
 def test_sign_in_delays_grow_and_expire():
@@ -636,11 +638,11 @@ async def test_a_session_ends_when_idle_and_at_its_limit(monkeypatch):
         idle, active = [
             Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
         ]
-        limit = now[0] + users.SESSION
+        limit = now[0] + users.SESSION_LIFETIME
         async with aclosing(c.api.events(EventsRequest(snapshot=True), active)) as events:
             await anext(events)
-            while now[0] + users.IDLE - 60 < limit:
-                now[0] += users.IDLE - 60
+            while now[0] + users.IDLE_TIMEOUT - 60 < limit:
+                now[0] += users.IDLE_TIMEOUT - 60
                 await c.api.renew_session(Empty(), active)
             await c.create(active, service=service())
             while (await anext(events)).kind != "service":

@@ -63,9 +63,9 @@ async def test_exec_gets_no_more_privileges_than_its_container(shop, message):
     web = await c.create(ann, service=service(mounts=(Mount(source="shop_{{.Task.Slot}}", target="/d"),)))
     await c.leader.put(replace(task("t1", "n1"), service_id=web.id, service_labels=web.spec.labels))
     plain = ExecInputMessage(kind="start", start=ExecStart(task="t1", argv=("true",)))
-    await c.leader.controller.read(lambda view: c.api._judge(view, plain, ann))
+    await c.leader.controller.read(lambda view: c.api._authorize_first(view, plain, ann))
     with pytest.raises(PermissionDenied):
-        await c.leader.controller.read(lambda view: c.api._judge(view, message, ann))
+        await c.leader.controller.read(lambda view: c.api._authorize_first(view, message, ann))
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from engine_api.metrics import Scrape, exposition
-from manager.dispatcher.registration import believed
+from manager.dispatcher.registration import sanitized
 from manager.scheduler import filters
 from node_agent.task.lifecycle import Health, unhealthy_error
 from pyswarm.api import InfoResponse
@@ -161,7 +161,7 @@ def test_only_a_registrys_refusal_asks_for_a_login() -> None:
 
 def test_a_deeply_nested_reason_from_an_agent_is_not_stored() -> None:
     nested = reason(Code.ERROR, reason(Code.ERROR, reason(Code.ERROR)), detail="x")
-    assert believed(TaskStatus(err="x", reason=nested)) == TaskStatus(err="x")
+    assert sanitized(TaskStatus(err="x", reason=nested)) == TaskStatus(err="x")
 
 
 def played(*commands: str) -> tuple[Stage, Answer]:

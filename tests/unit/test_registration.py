@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from manager.dispatcher.registration import MAX_MESSAGE_LENGTH, believed, check
+from manager.dispatcher.registration import MAX_MESSAGE_LENGTH, check, sanitized
 from pyswarm.api import SessionRequest
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import NodeDescription, TaskStatus
@@ -72,9 +72,9 @@ async def test_a_refused_registration_stores_nothing(request_: SessionRequest, w
 
 def test_the_size_of_a_task_status_report_is_bounded() -> None:
     status = TaskStatus(message="m", err="e", timestamp=1.0)
-    assert believed(status) is status
-    cut = believed(replace(status, err="e" * 10_000_000))
+    assert sanitized(status) is status
+    cut = sanitized(replace(status, err="e" * 10_000_000))
     assert (cut.message, cut.err) == ("m", "e" * MAX_MESSAGE_LENGTH)
     for bad in (float("nan"), float("inf")):
         with pytest.raises(Invalid, match="time"):
-            believed(replace(status, finished_at=bad))
+            sanitized(replace(status, finished_at=bad))

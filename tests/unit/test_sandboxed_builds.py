@@ -32,7 +32,7 @@ VIEW: Any = SimpleNamespace(services=lambda: [Service(id=each.name, spec=each) f
 
 
 def judged(access: Access, **fields: Any) -> NodeCommand:
-    return command_permissions.judge(access, VIEW, BuildImage(context="-", **fields).command())
+    return command_permissions.authorize(access, VIEW, BuildImage(context="-", **fields).command())
 
 
 def test_an_operators_build_goes_to_their_sandbox_and_an_administrators_does_not() -> None:
@@ -77,9 +77,9 @@ def test_a_build_needs_the_operator_role_for_a_named_stack(grant: Grant) -> None
 
 def test_a_user_cannot_choose_the_sandbox() -> None:
     with pytest.raises(PermissionDenied):
-        command_permissions.judge(CI, VIEW, BuildInSandbox(context="-", owner="u2").command())
+        command_permissions.authorize(CI, VIEW, BuildInSandbox(context="-", owner="u2").command())
     with pytest.raises(Invalid, match="unknown arguments owner"):
-        command_permissions.judge(
+        command_permissions.authorize(
             CI, VIEW, NodeCommand(verb=BuildImage.verb, args='{"context": "-", "owner": "u2"}')
         )
 

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 
-from manager.control.auth.redaction import blanked
-from manager.control.ui_certificate import with_page_key
+from manager.control.auth.redaction import redacted
+from manager.control.ui_certificate import with_ui_key
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster
 from pyswarm.specs import ClusterSpec
@@ -27,19 +27,19 @@ def seal(data):
 
 def test_the_key_is_sealed_and_kept():
     cert = PAIR.cert.decode()
-    stored = with_page_key(ClusterSpec(), ClusterSpec(ui_cert=cert, ui_key=PAIR.key), seal)
+    stored = with_ui_key(ClusterSpec(), ClusterSpec(ui_cert=cert, ui_key=PAIR.key), seal)
     assert stored.ui_key == seal(PAIR.key)
-    shown = blanked(Cluster(id="c", spec=stored)).spec
+    shown = redacted(Cluster(id="c", spec=stored)).spec
     assert (shown.ui_cert, shown.ui_key) == (cert, b"")
-    assert with_page_key(stored, replace(shown, task_history_limit=1), seal).ui_key == stored.ui_key
-    assert with_page_key(stored, replace(shown, ui_cert=""), seal).ui_key == b""
+    assert with_ui_key(stored, replace(shown, task_history_limit=1), seal).ui_key == stored.ui_key
+    assert with_ui_key(stored, replace(shown, ui_cert=""), seal).ui_key == b""
 
 
 def test_a_key_that_does_not_match_is_refused():
     other = pki.create_root(time.time())
     for key in (b"", b"no key", other.key):
         with pytest.raises(Invalid, match="--ui-key"):
-            with_page_key(ClusterSpec(), ClusterSpec(ui_cert=PAIR.cert.decode(), ui_key=key), seal)
+            with_ui_key(ClusterSpec(), ClusterSpec(ui_cert=PAIR.cert.decode(), ui_key=key), seal)
 
 
 @pytest.mark.parametrize("address", ["8443", "host:8443", "0.0.0.0", "0.0.0.0:0", "0.0.0.0:70000", "[::]:x"])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from manager.dispatcher.usage_history import HOUR, MINUTE, Figures
+from manager.dispatcher.usage_history import HISTORY_MINUTES, MINUTE, UsageHistory
 from node_agent.health.usage import MachineUsage
 from pyswarm.api import MachineStats
 from pyswarm.objects import ContainerStats, Node, NodeDescription, Task
@@ -29,12 +29,12 @@ def _report(history, task, at, cores, memory=100):
         ContainerStats(task_id=task.id, timestamp=at + 5 * i, cpu_nanos=int(5e9 * cores * i), memory=memory)
         for i in (0, 1)
     ]
-    history.take(task, None, stats[0])
-    history.take(task, stats[0], stats[1])
+    history.record(task, None, stats[0])
+    history.record(task, stats[0], stats[1])
 
 
 def test_tasks_are_summed_by_service_and_by_node():
-    history = Figures(Clock())
+    history = UsageHistory(Clock())
     for id, service, node, cores in (
         ("a", "web", "n1", 0.5),
         ("b", "web", "n2", 1.0),
@@ -51,25 +51,25 @@ def test_tasks_are_summed_by_service_and_by_node():
 
 def test_only_the_last_hour_is_kept():
     clock = Clock()
-    history, task = Figures(clock), _task("a", "web", "n1")
-    for minute in range(HOUR + 5):
+    history, task = UsageHistory(clock), _task("a", "web", "n1")
+    for minute in range(HISTORY_MINUTES + 5):
         _report(history, task, minute * MINUTE, minute)
         clock.at += MINUTE
-    (web,) = history.now(past=True).services
-    assert len(web.cpu_hour) == HOUR == len(web.memory_hour)
-    assert web.cpu_hour[-1] == pytest.approx(HOUR + 3)
+    (web,) = history.now(with_history=True).services
+    assert len(web.cpu_hour) == HISTORY_MINUTES == len(web.memory_hour)
+    assert web.cpu_hour[-1] == pytest.approx(HISTORY_MINUTES + 3)
     assert not history.now().services[0].cpu_hour
 
 
 def test_removed_services_are_forgotten():
     clock = Clock()
-    history = Figures(clock)
+    history = UsageHistory(clock)
     _report(history, _task("a", "web", "n1"), 0, 1)
     history.forget("a")
     for minute in range(1, 3):
         clock.at += MINUTE
         _report(history, _task("b", "db", "n1"), minute * MINUTE, 1)
-    assert [use.id for use in history.now(past=True).services] == ["db"]
+    assert [use.id for use in history.now(with_history=True).services] == ["db"]
     assert not history._services.get("web")
 
 
@@ -86,14 +86,14 @@ def test_a_machine_reports_all_its_processes(tmp_path):
 
 def test_a_machines_usage_is_kept_until_it_stops_reporting():
     clock = Clock()
-    history = Figures(clock)
+    history = UsageHistory(clock)
     node = Node(id="n1", description=NodeDescription(resources=Resources(nano_cpus=4 * 10**9)))
     for _ in range(13):
-        history.take_machine(node, MachineStats(cpu_share=0.5, memory=7, disk=3, disk_size=9))
+        history.record_machine(node, MachineStats(cpu_share=0.5, memory=7, disk=3, disk_size=9))
         clock.at += 5
-    (use,) = history.now(past=True).machines
+    (use,) = history.now(with_history=True).machines
     assert (use.cpu, use.memory, use.disk_size, use.cpu_hour, use.disk_hour) == (2.0, 7, 9, (2.0,), (3.0,))
-    history.take_machine(node, MachineStats(cpu_share=float("nan")))
+    history.record_machine(node, MachineStats(cpu_share=float("nan")))
     assert history.now().machines[0].cpu == 0
     clock.at += MINUTE
     assert history.now().machines == ()

@@ -7,7 +7,14 @@ from dataclasses import replace
 import pytest
 
 from manager.control.volumes import notes_on_volumes
-from manager.orchestrator.volume_replication import PROVISIONAL, backups_due, due, next_backup, pause, too_few
+from manager.orchestrator.volume_replication import (
+    PROVISIONAL_PERIOD,
+    backups_due,
+    due,
+    next_backup,
+    replica_shortfall,
+    retry_delay,
+)
 from pyswarm.objects import Service, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
@@ -37,7 +44,8 @@ def test_replicas_are_placed_where_their_services_can_run() -> None:
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
     assert (
-        str(too_few(stage.view, volume)) == "1 of its copies is missing: no other node can take its services"
+        str(replica_shortfall(stage.view, volume))
+        == "1 of its copies is missing: no other node can take its services"
     )
 
 
@@ -51,7 +59,9 @@ def test_a_volume_is_not_copied_while_its_service_is_starting() -> None:
 
 
 def test_a_failed_copy_is_retried_before_the_last_one_is_too_old() -> None:
-    assert [pause(Volume(id="v", spec=VolumeSpec(name="data", every=every))) for every in (10.0, 0.0)] == [
+    assert [
+        retry_delay(Volume(id="v", spec=VolumeSpec(name="data", every=every))) for every in (10.0, 0.0)
+    ] == [
         10,
         60,
     ]
@@ -112,8 +122,8 @@ def test_a_deploy_warns_about_tasks_that_share_a_volume(words: str, first: str, 
 def test_only_scheduled_backups_of_a_new_volume_are_provisional() -> None:
     new = Volume(id="v")
     first = next_backup(new, 100.0)
-    assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL)
+    assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL_PERIOD)
     assert next_backup(replace(new, backups=first), 200.0).provisional_until == first.provisional_until
-    assert not next_backup(replace(new, backups=first), 200.0, asked=True).provisional_until
+    assert not next_backup(replace(new, backups=first), 200.0, requested=True).provisional_until
     upgraded = replace(new, backups=replace(new.backups, snapshot="of 0.2.0"))
     assert not next_backup(upgraded, 100.0).provisional_until

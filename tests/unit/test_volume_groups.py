@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.control.volumes import bind_volume, notes_on_protection, restore_volume
-from manager.orchestrator.volume_replication import backups_due, consistency_group, due, too_few
+from manager.orchestrator.volume_replication import backups_due, consistency_group, due, replica_shortfall
 from pyswarm.errors import NotFound
 from pyswarm.objects import Node, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import BackupSpec, VolumeSpec
@@ -96,7 +96,7 @@ def test_failover_waits_for_the_writer_that_is_fenced_last() -> None:
 
 def test_a_failover_that_cannot_happen_is_reported() -> None:
     stage = _stage("volume data copies=2 failover=1m", "create db image=a:1 volume=data+logs")
-    why = too_few(stage.view, _volume(stage, "data"))
+    why = replica_shortfall(stage.view, _volume(stage, "data"))
     assert why.code == Code.FAILOVER_BLOCKED and "volume logs" in why.text
 
 

@@ -59,7 +59,7 @@ async def test_a_failed_pass_reports_the_error_of_the_side_that_knows_the_cause(
     ):
         await asyncio.sleep(0)
         with pytest.raises(Invalid, match="Cannot open"):
-            await Copy(broker, "data", "source", "target").bring("1")
+            await Copy(broker, "data", "source", "target").transfer("1")
 
 
 async def test_an_abandoned_move_stops_copying() -> None:
@@ -120,7 +120,7 @@ async def test_cleanup_is_cancelled_when_leadership_is_lost(monkeypatch: pytest.
 
 async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     """Scanning a million files takes longer than the threshold for a short pass."""
-    monkeypatch.setattr("manager.volumes.mover.SHORT", 0.0)
+    monkeypatch.setattr("manager.volumes.mover.SHORT_PASS", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
     mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
@@ -258,7 +258,7 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
         raise Invalid("this is far enough")
 
     monkeypatch.setattr("manager.volumes.backups.ask_node", hang)
-    monkeypatch.setattr("manager.volumes.backups.TURN", 0.01)
+    monkeypatch.setattr("manager.volumes.backups.SLOT_TIMEOUT", 0.01)
     monkeypatch.setattr("manager.volumes.group_copy.GroupCopy.run", replicate)
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     specs = [
@@ -317,8 +317,8 @@ async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.Mo
         if since:
             raise Conflict("that pass did not arrive here")
 
-    monkeypatch.setattr(Copy, "_bring", attempt)
-    known = await Copy(LogBroker(RandomIds()), "data", "source", "target").bring("2", "1")
+    monkeypatch.setattr(Copy, "_transfer", attempt)
+    known = await Copy(LogBroker(RandomIds()), "data", "source", "target").transfer("2", "1")
     assert known == numbers[1] != numbers[0]
 
 

@@ -12,7 +12,7 @@ from typing import Any, cast
 
 from manager.control import query
 from manager.control.auth import command_permissions
-from manager.control.auth.rbac import NEEDS, Access, access_of
+from manager.control.auth.rbac import REQUIRED_ROLES, Access, access_of
 from manager.control.service import Control
 from manager.controller import Controller
 from manager.state import Changed, View
@@ -57,9 +57,9 @@ class Guard:
         async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
             if peer.role == "user":
                 access = await self._admit(method, peer)
-                asked = self._authorized_stream(request, peer) if method.client_stream else request
+                authorized = self._authorized_stream(request, peer) if method.client_stream else request
                 messages = self._while_allowed(
-                    cast("AsyncGenerator[Any, None]", handler(asked, peer)), peer, access
+                    cast("AsyncGenerator[Any, None]", handler(authorized, peer)), peer, access
                 )
             else:
                 messages = cast("AsyncGenerator[Any, None]", handler(request, peer))
@@ -72,7 +72,7 @@ class Guard:
     async def _admit(self, method: Method, peer: Peer) -> Access:
         access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
         try:
-            access.need(NEEDS.get(method.name, "admin"), f"call the API method {method.name}")
+            access.need(REQUIRED_ROLES.get(method.name, "admin"), f"call the API method {method.name}")
         except PermissionDenied as error:
             log.warning("refused: %s", error)
             raise
@@ -83,18 +83,18 @@ class Guard:
         first = await anext(messages, None)
         if first is None:
             return
-        yield await self._controller.read_latest(lambda view: self._judge(view, first, peer))
+        yield await self._controller.read_latest(lambda view: self._authorize_first(view, first, peer))
         async for message in messages:
             yield message
 
-    def _judge(
+    def _authorize_first(
         self, view: View, first: NodeCommand | ExecInputMessage, peer: Peer
     ) -> NodeCommand | ExecInputMessage:
         """Authorize the first message of an exec or node command stream. An exec message is returned with the full id
         of the task that was checked, so that it cannot resolve to another task later."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
-            return command_permissions.judge(access, view, first)
+            return command_permissions.authorize(access, view, first)
         if first.start is None:
             return first
         task = query.find(view, "task", first.start.task, access.sees)
@@ -116,18 +116,18 @@ class Guard:
         tasks = self._streams.setdefault((peer, access), set())
         end: asyncio.TimerHandle | None = None
 
-        def cut_when_session_ends() -> None:
+        def cancel_when_session_ends() -> None:
             nonlocal end
-            if (current := self._now(peer)) is None:
-                _cut(tasks)
+            if (current := self._current_access(peer)) is None:
+                _cancel(tasks)
             else:  # check again when the session expires, because it may have been renewed
                 left = current.until - self._clock.now()
-                end = asyncio.get_running_loop().call_later(left, cut_when_session_ends)
+                end = asyncio.get_running_loop().call_later(left, cancel_when_session_ends)
 
         if access.until:
-            end = asyncio.get_running_loop().call_later(0, cut_when_session_ends)
+            end = asyncio.get_running_loop().call_later(0, cancel_when_session_ends)
         try:
-            async with aclosing(until_cut(stream, tasks, _changed)) as messages:
+            async with aclosing(until_cut(stream, tasks, _access_changed_error)) as messages:
                 async for message in messages:
                     yield message
         finally:
@@ -138,28 +138,28 @@ class Guard:
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
-        if not self._streams or not any(_of_users(changed) for changed in changes):
+        if not self._streams or not any(_affects_users(changed) for changed in changes):
             return
         for (peer, access), tasks in self._streams.items():
-            if self._now(peer) != access:
-                _cut(tasks)
+            if self._current_access(peer) != access:
+                _cancel(tasks)
 
-    def _now(self, peer: Peer) -> Access | None:
+    def _current_access(self, peer: Peer) -> Access | None:
         try:
             return access_of(self._controller.state.view, peer, self._clock.now())
         except PyswarmError:
             return None
 
 
-def _cut(tasks: Iterable[asyncio.Task[None]]) -> None:
+def _cancel(tasks: Iterable[asyncio.Task[None]]) -> None:
     for task in tasks:
         task.cancel()
 
 
-def _changed() -> PermissionDenied:
+def _access_changed_error() -> PermissionDenied:
     return PermissionDenied("your permissions changed while the request was running: try again")
 
 
-def _of_users(changed: Changed) -> bool:
+def _affects_users(changed: Changed) -> bool:
     before, after = changed.before, changed.after
     return isinstance(before, Cluster) and isinstance(after, Cluster) and before.users != after.users

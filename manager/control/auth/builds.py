@@ -32,14 +32,14 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
         )
     request = node_commands.read(BuildImage, command.args)
     for tag in request.tags:
-        _judge_tag(access, view, str(tag))
+        _authorize_tag(access, view, str(tag))
     refused = {
         "privileged": request.privileged,
         "ssh": request.ssh,
         "limits": request.limits,
         "network": request.network not in ("", "default", "none"),
     }
-    if names := [name for name, asked in refused.items() if asked]:
+    if names := [name for name, requested in refused.items() if requested]:
         raise PermissionDenied(
             f"{access.name} may not build with {', '.join(names)}: this requires the admin role"
         )
@@ -47,7 +47,7 @@ def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mappi
     return replace(command, verb=BuildInSandbox.verb, args=json.dumps(confined))
 
 
-def _judge_tag(access: Access, view: View, tag: str) -> None:
+def _authorize_tag(access: Access, view: View, tag: str) -> None:
     stacks, name = access.stacks("operator"), _local_name(tag)
     stack_names = {*stacks, *(stack_of(service) for service in view.services())} - {""}
     owners = [stack for stack in stack_names if name.startswith((f"{stack}-", f"{stack}_"))]

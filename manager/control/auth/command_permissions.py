@@ -22,38 +22,38 @@ Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]
 
 
-def _somewhere(role: PersonRole) -> Rule:
+def _role_in_any_stack(role: PersonRole) -> Rule:
     """Return a rule that allows users who have the role for at least one stack. This is enough for images, which all
     stacks share, and for node statistics, which reveal little."""
-    return lambda access, view, arguments: access.may_somewhere(role)
+    return lambda access, view, arguments: access.may_in_any_stack(role)
 
 
-def _everywhere(role: PersonRole) -> Rule:
+def _role_in_cluster(role: PersonRole) -> Rule:
     return lambda access, view, arguments: access.may(role)
 
 
-def _task(role: PersonRole) -> Rule:
+def _role_for_task(role: PersonRole) -> Rule:
     """Return a rule that allows users who have the role for the stack of the command's task."""
 
     def rule(access: Access, view: View, arguments: Arguments) -> bool:
-        task = _meant(view, arguments)
+        task = _target_task(view, arguments)
         return task is not None and access.may(role, stack_of(task))
 
     return rule
 
 
-def _inside(access: Access, view: View, arguments: Arguments) -> bool:
+def _may_exec(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow users who may exec into the task's container."""
-    task = _meant(view, arguments)
+    task = _target_task(view, arguments)
     return task is not None and may_enter(access, task)
 
 
 def _top(access: Access, view: View, arguments: Arguments) -> bool:
     """Allow users who can view the task, with common ps(1) options only. Arbitrary options could make it show other
     containers' processes."""
-    return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _task("viewer")(
-        access, view, arguments
-    )
+    return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _role_for_task(
+        "viewer"
+    )(access, view, arguments)
 
 
 def may_enter(access: Access, task: Task) -> bool:
@@ -62,7 +62,7 @@ def may_enter(access: Access, task: Task) -> bool:
     return access.everything or (access.may("operator", stack_of(task)) and not privileges.of_task(task.spec))
 
 
-def _meant(view: View, arguments: Arguments) -> Task | None:
+def _target_task(view: View, arguments: Arguments) -> Task | None:
     """Return the task that a node command refers to. Returns None if the command carries its own `container`
     description, because that could describe any container and cannot be authorized."""
     id = arguments.get("task")
@@ -94,42 +94,48 @@ def _routes(access: Access, view: View, arguments: Arguments) -> bool:
     if not isinstance(routes, list):
         return False
     services = (view.get(Service, str(route).partition("@")[0]) for route in cast("list[object]", routes))
-    return access.may_somewhere("viewer") and all(each is not None and access.sees(each) for each in services)
+    return access.may_in_any_stack("viewer") and all(
+        each is not None and access.sees(each) for each in services
+    )
 
 
 RULES: Mapping[str, Rule] = {
     "proxy.logs": _routes,
     **dict.fromkeys(
-        ("image.ls", "image.inspect", "image.history", "system.df", "task.sizes"), _somewhere("viewer")
+        ("image.ls", "image.inspect", "image.history", "system.df", "task.sizes"),
+        _role_in_any_stack("viewer"),
     ),
     **dict.fromkeys(
         ("image.pull", "image.resolve", "image.describe", "image.tags", "image.search", "image.login"),
-        _somewhere("operator"),
+        _role_in_any_stack("operator"),
     ),
     **dict.fromkeys(
-        ("image.push", "image.archive", "image.save", "image.rm", "image.prune"), _everywhere("operator")
+        ("image.push", "image.archive", "image.save", "image.rm", "image.prune"), _role_in_cluster("operator")
     ),
-    **dict.fromkeys(("container.forget", "container.prune", "container.update"), _everywhere("operator")),
-    "container.connected": _everywhere("operator"),
-    "volume.ls": _somewhere("viewer"),  # filtered by `shown`
+    **dict.fromkeys(
+        ("container.forget", "container.prune", "container.update"), _role_in_cluster("operator")
+    ),
+    "container.connected": _role_in_cluster("operator"),
+    "volume.ls": _role_in_any_stack("viewer"),  # filtered by `filter_reply`
     "volume.copies": _volumes,
     "volume.create": _volume,
     "volume.backups": _volume,
     "volume.verify": _volume,
     "volume.rm": _volume,
-    "volume.prune": _everywhere("operator"),
-    "trash.ls": _everywhere("viewer"),
-    **dict.fromkeys(("trash.restore", "trash.rm"), _everywhere("operator")),
-    **dict.fromkeys(("task.stats", "task.health"), _task("viewer")),
+    "volume.prune": _role_in_cluster("operator"),
+    "trash.ls": _role_in_cluster("viewer"),
+    **dict.fromkeys(("trash.restore", "trash.rm"), _role_in_cluster("operator")),
+    **dict.fromkeys(("task.stats", "task.health"), _role_for_task("viewer")),
     "task.top": _top,
     **dict.fromkeys(
-        ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"), _task("operator")
+        ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"),
+        _role_for_task("operator"),
     ),
-    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes", "task.user"), _inside),
+    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes", "task.user"), _may_exec),
 }
 
 
-def judge(access: Access, view: View, command: NodeCommand) -> NodeCommand:
+def authorize(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     """Return the command to send to the node. Raises PermissionDenied unless the user may run it."""
     if access.everything:
         return command
@@ -152,7 +158,7 @@ def judge(access: Access, view: View, command: NodeCommand) -> NodeCommand:
     return command
 
 
-def _volume_shown(access: Access, view: View, row: Arguments) -> bool:
+def _volume_visible(access: Access, view: View, row: Arguments) -> bool:
     """Return whether the user can view a node's volume or, for an anonymous volume, one of its containers."""
     volume = view.by_name(Volume, row["Name"])
     if volume is not None or access.may("viewer"):
@@ -161,13 +167,13 @@ def _volume_shown(access: Access, view: View, row: Arguments) -> bool:
     return any(task is not None and access.sees(task) for task in tasks)
 
 
-SHOWN: Mapping[str, Rule] = {"volume.ls": _volume_shown}
+ROW_FILTERS: Mapping[str, Rule] = {"volume.ls": _volume_visible}
 """The node commands whose result is a list, each with the rule that selects the rows that a user may see."""
 
 
-def shown(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
-    """Filter the list that a node command in `SHOWN` returned down to the rows that the user may see."""
+def filter_reply(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
+    """Filter the list that a node command in `ROW_FILTERS` returned down to the rows that the user may see."""
     if access.everything:
         return reply
-    rows = [row for row in json.loads(reply.text) if SHOWN[verb](access, view, row)]
+    rows = [row for row in json.loads(reply.text) if ROW_FILTERS[verb](access, view, row)]
     return replace(reply, text=json.dumps(rows))

@@ -14,17 +14,17 @@ from dataclasses import dataclass
 
 from pyswarm.errors import PermissionDenied
 
-REMEMBERED = 10_000
+MAX_ENTRIES = 10_000
 """The maximum number of failure counters, and of remembered sign-in addresses. The oldest are dropped first."""
-MEMORY = 3600.0
+RESET_AFTER = 3600.0
 """Seconds without a failure after which a counter is reset."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    free: int
+    free_attempts: int
     """The number of failures allowed without a wait."""
-    longest: float
+    max_wait: float
     """The longest wait, in seconds."""
 
 
@@ -59,17 +59,17 @@ class LoginRateLimiter:
 
     def _wait(self, key: _Key, now: float) -> float:
         failures, rule = self._failures.get(key), key[0]
-        if failures is None or failures.count < rule.free or now - failures.last > MEMORY:
+        if failures is None or failures.count < rule.free_attempts or now - failures.last > RESET_AFTER:
             return 0.0
-        doubled = 2.0 ** min(failures.count - rule.free, 20)
-        return failures.last + min(doubled, rule.longest) - now
+        doubled = 2.0 ** min(failures.count - rule.free_attempts, 20)
+        return failures.last + min(doubled, rule.max_wait) - now
 
     def failed(self, name: str, source: str, now: float) -> None:
         for key in _keys(name, source):
             previous = self._failures.pop(key, None)
-            count = previous.count if previous is not None and now - previous.last <= MEMORY else 0
+            count = previous.count if previous is not None and now - previous.last <= RESET_AFTER else 0
             self._failures[key] = _Failures(count + 1, now)
-        while len(self._failures) > REMEMBERED:
+        while len(self._failures) > MAX_ENTRIES:
             self._failures.popitem(last=False)
 
     def succeeded(self, name: str, source: str) -> None:
@@ -78,7 +78,7 @@ class LoginRateLimiter:
         self._failures.pop(own, None)
         self._known[own] = None
         self._known.move_to_end(own)
-        while len(self._known) > REMEMBERED:
+        while len(self._known) > MAX_ENTRIES:
             self._known.popitem(last=False)
 
 

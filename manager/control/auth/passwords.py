@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from pyswarm.errors import Invalid
 
-SHORTEST = 15
+MIN_LENGTH = 15
 """OWASP's minimum for passwords without a second factor. Existing shorter passwords keep working."""
-LONGEST = 1024
+MAX_LENGTH = 1024
 """The maximum length of a password, in characters."""
 COST = 2**15
 """The CPU and memory cost parameter of scrypt (N)."""
@@ -24,8 +24,8 @@ _SALT_BYTES = 16
 
 def check(password: str) -> None:
     """Raise Invalid if the password is too short or too long."""
-    if not SHORTEST <= len(password) <= LONGEST:
-        raise Invalid(f"a password must have at least {SHORTEST} characters, and at most {LONGEST}")
+    if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
+        raise Invalid(f"a password must have at least {MIN_LENGTH} characters, and at most {MAX_LENGTH}")
 
 
 def digest(password: str) -> bytes:
@@ -33,13 +33,13 @@ def digest(password: str) -> bytes:
     return _FORMAT + salt + _scrypt(password, salt)
 
 
-def fits(password: str, stored: bytes) -> bool:
+def matches(password: str, stored: bytes) -> bool:
     """Return whether the password matches the digest. It takes just as long without a digest, so timing does not reveal
     which users exist."""
-    there = stored[:1] == _FORMAT and len(password) <= LONGEST
-    salt = stored[1 : 1 + _SALT_BYTES] if there else bytes(_SALT_BYTES)
-    made = _scrypt(password[:LONGEST], salt)
-    return hmac.compare_digest(made, stored[1 + _SALT_BYTES :]) and there
+    comparable = stored[:1] == _FORMAT and len(password) <= MAX_LENGTH
+    salt = stored[1 : 1 + _SALT_BYTES] if comparable else bytes(_SALT_BYTES)
+    computed = _scrypt(password[:MAX_LENGTH], salt)
+    return hmac.compare_digest(computed, stored[1 + _SALT_BYTES :]) and comparable
 
 
 def _scrypt(password: str, salt: bytes) -> bytes:

@@ -1,7 +1,7 @@
 """Finds the settings in a service spec that give access to the node: its files, devices, networks or privileges. Pure.
 
 Such access gives control of the node, and on a manager it gives control of the whole cluster, so only administrators
-may grant it. Each container field is either in `HARMLESS` or has a rule in `_ASKED`; any other field counts as
+may grant it. Each container field is either in `HARMLESS` or has a rule in `_FIELD_RULES`; any other field counts as
 privileged as soon as it is set."""
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ MOUNTS = ("volume", "tmpfs", "image")
 _TMPFS = "size mode uid gid nr_inodes nr_blocks ro rw exec noexec suid nosuid dev nodev noatime relatime"
 TMPFS_OPTIONS = frozenset(_TMPFS.split())
 """The options of tmpfs(5). Others could turn it into a different mount: `bind` would expose the node's files."""
-OWN = ("", "private", "none", "shareable")
+PRIVATE_MODES = ("", "private", "none", "shareable")
 """The namespace modes that give the container its own namespace."""
 LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
 _SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
@@ -63,12 +63,12 @@ def of_task(task: TaskSpec) -> list[str]:
         found.append(f"runtime: {task.runtime}")
     if task.log_driver is not None and task.log_driver.name not in LOCAL_LOGS:
         found += [
-            f"logging: {key}" for key, value in task.log_driver.options.items() if _of_the_node(key, value)
+            f"logging: {key}" for key, value in task.log_driver.options.items() if _refers_to_node(key, value)
         ]
     return found
 
 
-def _of_the_node(key: str, value: str) -> bool:
+def _refers_to_node(key: str, value: str) -> bool:
     """Return whether a log driver option refers to a file or socket on the node."""
     return key in _LOG_FILES or (
         key.endswith("address") and ("unix" in value.lower() or not _SERVER.fullmatch(value))
@@ -79,8 +79,8 @@ def _of_field(container: ContainerSpec, field: dataclasses.Field[Any]) -> Iterab
     if field.name in HARMLESS:
         return ()
     value = getattr(container, field.name)
-    if field.name in _ASKED:
-        return _ASKED[field.name](value)
+    if field.name in _FIELD_RULES:
+        return _FIELD_RULES[field.name](value)
     return () if value == _default(field) else (field.name,)
 
 
@@ -116,11 +116,11 @@ def of_driver(driver: Driver | None) -> list[str]:
         return ["driver_opts: device"]
     if any("{{" in value for value in options.values()):
         return ["driver_opts with a template placeholder"]
-    wrong = _no_tmpfs(options.get("o", "").split(","))
-    return [f"driver_opts: {wrong}"] if wrong else []
+    invalid = _invalid_tmpfs_option(options.get("o", "").split(","))
+    return [f"driver_opts: {invalid}"] if invalid else []
 
 
-def _no_tmpfs(options: Iterable[str]) -> str:
+def _invalid_tmpfs_option(options: Iterable[str]) -> str:
     """Return the first mount option that is not a valid tmpfs option, or "" if there is none."""
     words = (option.partition("=")[0].strip().lower() for option in options)
     return next((word for word in words if word and word not in TMPFS_OPTIONS), "")
@@ -132,8 +132,8 @@ def _mounts(mounts: Iterable[Mount]) -> Iterable[str]:
             yield f"{mount.type} {mount.source}"
         elif "{{" in _PLACEHOLDER.sub("", mount.source):
             yield f"a template in {mount.source}"
-        elif wrong := _no_tmpfs(mount.tmpfs_options):
-            yield f"tmpfs: {wrong}"
+        elif invalid := _invalid_tmpfs_option(mount.tmpfs_options):
+            yield f"tmpfs: {invalid}"
         else:
             yield from of_driver(mount.volume_driver)
 
@@ -149,10 +149,10 @@ def _hooks(hooks: Iterable[Hook]) -> Iterable[str]:
 
 
 def _namespace(name: str) -> Callable[[str], Iterable[str]]:
-    return lambda value: () if value in OWN else (f"{name}: {value}",)
+    return lambda value: () if value in PRIVATE_MODES else (f"{name}: {value}",)
 
 
-_ASKED: Mapping[str, Callable[[Any], Iterable[str]]] = {
+_FIELD_RULES: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "mounts": _mounts,
     "cap_add": _capabilities,
     "post_start": _hooks,

@@ -3,7 +3,7 @@
 Administrators are unrestricted: users of the local socket, contexts without a user, and other managers. A registered
 user is checked in three ways, always on the leader:
 
-- `NEEDS` gives the role for each method, and `manager.control.auth.command_permissions` for each node command.
+- `REQUIRED_ROLES` gives the role for each method, and `manager.control.auth.command_permissions` for each node command.
 - Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
 - Writes are checked by their result, inside their transaction. The user must own every changed object, before
   and after, and a service may use only what they own (see also `manager.control.auth.privileges`)."""
@@ -46,7 +46,7 @@ from pyswarm.validation.lan_networks import lan_of
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
-NEEDS: Mapping[str, PersonRole] = {
+REQUIRED_ROLES: Mapping[str, PersonRole] = {
     "Info": "viewer",
     "List": "viewer",
     "Get": "viewer",
@@ -114,17 +114,17 @@ class Access:
             return True
         return any(grant.stack in ("", stack) and RANK[grant.role] >= RANK[role] for grant in self.grants)
 
-    def may_somewhere(self, role: PersonRole) -> bool:
+    def may_in_any_stack(self, role: PersonRole) -> bool:
         return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)
 
     def stacks(self, role: PersonRole) -> list[str]:
         """Return the stacks for which the user was granted the role by name, as opposed to for the whole cluster."""
         return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
 
-    def need(self, role: PersonRole, what: str) -> None:
+    def need(self, role: PersonRole, action: str) -> None:
         """Raise PermissionDenied unless the user has the role for at least one stack."""
-        if not self.may_somewhere(role):
-            raise PermissionDenied(f"{self.name} may not {what}: this requires the {role} role")
+        if not self.may_in_any_stack(role):
+            raise PermissionDenied(f"{self.name} may not {action}: this requires the {role} role")
 
     # ------------------------------------------------------------------------------ reading
 
@@ -132,16 +132,16 @@ class Access:
         """Return whether the user may view the object. Everyone may view nodes, because tasks refer to them."""
         if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
             return True
-        return any(_lent(obj, stack) for stack in self.stacks("viewer"))
+        return any(_shared_with(obj, stack) for stack in self.stacks("viewer"))
 
     def may_use(self, obj: Object, stack: str) -> bool:
         """Return whether the user may use the object (a network, volume, secret or config) in a service of this
         stack."""
-        return self.may("operator") or stack_of(obj) == stack or _lent(obj, stack)
+        return self.may("operator") or stack_of(obj) == stack or _shared_with(obj, stack)
 
     # ------------------------------------------------------------------------------ writing
 
-    def judge_stack(self, view: View, request: DeployRequest) -> None:
+    def authorize_stack(self, view: View, request: DeployRequest) -> None:
         """Raise PermissionDenied unless the user may deploy the stack. Names outside the stack are rejected before any
         content is compared, so that a deploy cannot be used to guess a secret."""
         if self.may("operator"):
@@ -158,9 +158,9 @@ class Access:
                     f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
                 )
         for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
-            self.judge_owner(found)
+            self.authorize_owner(found)
 
-    def judge(self, view: View, changes: Iterable[Changed]) -> None:
+    def authorize(self, view: View, changes: Iterable[Changed]) -> None:
         """Raise PermissionDenied unless the user may make all of these changes."""
         if self.grants is None:
             return
@@ -169,9 +169,9 @@ class Access:
                 continue
             for obj in (changed.before, changed.after):
                 if obj is not None:
-                    self.judge_owner(obj)
-            if changed.before is None or _called(changed.before) != _called(changed.obj):
-                self._judge_name(changed.obj)
+                    self.authorize_owner(obj)
+            if changed.before is None or _names(changed.before) != _names(changed.obj):
+                self._authorize_name(changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
                 raise PermissionDenied("only an administrator may change the ingress network")
             if isinstance(changed.after, Network) and lan_of(changed.after.spec.driver) is not None:
@@ -179,17 +179,19 @@ class Access:
                     "only an administrator may create or change macvlan and ipvlan networks"
                 )
             if isinstance(changed.after, Service):
-                self._judge_service(view, changed.before, changed.after)
+                self._authorize_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
                 previous = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
                 self._refuse(
                     f"volume {_name(changed.after)}", privileges.of_volume(changed.after.spec, previous)
                 )
             if isinstance(changed.after, Secret):
-                backed = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
-                self._refuse(f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backed])
+                backup_volumes = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
+                self._refuse(
+                    f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backup_volumes]
+                )
 
-    def judge_owner(self, obj: Object) -> None:
+    def authorize_owner(self, obj: Object) -> None:
         """Raise PermissionDenied unless the user may change the object."""
         if self.grants is None:
             return
@@ -199,13 +201,13 @@ class Access:
             )
         stack = stack_of(obj)
         if not self.may("operator", stack):
-            of = f"in stack {stack}" if stack else "not in a stack"
+            location = f"in stack {stack}" if stack else "not in a stack"
             raise PermissionDenied(
-                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {of}: this requires the "
+                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {location}: this requires the "
                 "operator role" + (" for it" if stack else " for the whole cluster")
             )
 
-    def _judge_name(self, obj: Object) -> None:
+    def _authorize_name(self, obj: Object) -> None:
         """Require the stack's prefix in names, so that a stack's operator cannot take a name that another stack
         needs."""
         stack = stack_of(obj)
@@ -216,12 +218,12 @@ class Access:
                     f"with {stack}_"
                 )
 
-    def _judge_ports(self, view: View, before: Object | None, after: Service) -> None:
+    def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
         """Reject a service that publishes a port on which the nodes themselves listen, such as SSH, because it would
         receive the logins meant for the nodes."""
         if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
             return
-        taken = _own_ports(view)
+        taken = _node_ports(view)
         self._refuse(
             f"service {after.spec.name}",
             [
@@ -231,32 +233,32 @@ class Access:
             ],
         )
 
-    def _judge_service(self, view: View, before: Object | None, after: Service) -> None:
+    def _authorize_service(self, view: View, before: Object | None, after: Service) -> None:
         """Check a service change. If an administrator gave the service privileges, an operator may scale and stop it,
         but not change what it runs."""
-        self._judge_ports(view, before, after)
+        self._authorize_ports(view, before, after)
         if not self.may("operator"):
-            _judge_domains(view, before, after)
-        if isinstance(before, Service) and _run(before.spec) == _run(after.spec):
+            _authorize_domains(view, before, after)
+        if isinstance(before, Service) and _access_fields(before.spec) == _access_fields(after.spec):
             return
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
         if not self.may("operator"):
-            _judge_uses(view, after.spec, stack_of(after))
+            _authorize_references(view, after.spec, stack_of(after))
 
-    def _refuse(self, what: str, reasons: list[str]) -> None:
+    def _refuse(self, action: str, reasons: list[str]) -> None:
         if reasons:
             raise PermissionDenied(
-                f"{what} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
+                f"{action} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
                 "this requires the admin role"
             )
 
 
-def _judge_domains(view: View, before: Object | None, after: Service) -> None:
+def _authorize_domains(view: View, before: Object | None, after: Service) -> None:
     """Raise PermissionDenied if a new or changed route is on another stack's host, or uses its secrets."""
     spec, stack = after.spec, stack_of(after)
     known = before.spec.domains if isinstance(before, Service) else ()
     for route in (route for route in spec.domains if route not in known):
-        _judge_owners(spec, filter(None, (view.by_name(Secret, name) for name in route.secrets)), stack)
+        _authorize_owners(spec, filter(None, (view.by_name(Secret, name) for name in route.secrets)), stack)
         if route.address in (each.address for each in known):
             continue
         if any(stack_of(other) != stack for other in services_at(view, route.host)):
@@ -266,19 +268,19 @@ def _judge_domains(view: View, before: Object | None, after: Service) -> None:
             )
 
 
-def _judge_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> None:
+def _authorize_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> None:
     for obj in used:
-        if stack_of(obj) != stack and not _lent(obj, stack):
+        if stack_of(obj) != stack and not _shared_with(obj, stack):
             raise PermissionDenied(
                 f"service {spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: "
                 f"an administrator can share it with the label {LENT_TO}={stack}"
             )
 
 
-def _judge_uses(view: View, spec: ServiceSpec, stack: str) -> None:
+def _authorize_references(view: View, spec: ServiceSpec, stack: str) -> None:
     """Raise PermissionDenied if a service uses objects outside its stack."""
     refused, container = f"service {spec.name} may not use", spec.task.container
-    _judge_owners(spec, _used(view, spec), stack)
+    _authorize_owners(spec, _used(view, spec), stack)
     for name in _unknown_volumes(view, spec):
         if not name.startswith(f"{stack}_"):
             raise PermissionDenied(
@@ -299,12 +301,14 @@ def access_of(view: View, peer: Peer, now: float) -> Access:
     if peer.role != "user":
         return Access(name=peer.by)
     users = view.cluster.users if view.cluster is not None else ()
-    user, until = _signed_in(users, peer.session, now) if peer.session else (_of_id(users, peer.node_id), 0.0)
+    user, until = (
+        _signed_in(users, peer.session, now) if peer.session else (_user_by_id(users, peer.node_id), 0.0)
+    )
     grants = None if any(grant.role == "admin" for grant in user.grants) else user.grants
     return Access(name=user.name, user_id=user.id, grants=grants, until=until)
 
 
-def _of_id(users: Iterable[User], id: str) -> User:
+def _user_by_id(users: Iterable[User], id: str) -> User:
     for user in users:
         if user.id == id:
             return user
@@ -337,7 +341,7 @@ def stack_of(obj: Object) -> str:
     return labels_of(obj).get(STACK_LABEL, "")
 
 
-def _lent(obj: Object, stack: str) -> bool:
+def _shared_with(obj: Object, stack: str) -> bool:
     """Return whether a stack may use an object that it does not own: the default network, or an object that an
     administrator has shared with the stack by a label."""
     if isinstance(obj, Network) and obj.spec.name == DEFAULT_NETWORK and not stack_of(obj):
@@ -352,7 +356,7 @@ def _name(obj: Object) -> str:
     return unique_name(obj) or obj.id
 
 
-def _called(obj: Object) -> tuple[str, ...]:
+def _names(obj: Object) -> tuple[str, ...]:
     return stack_of(obj), _name(obj), *_derived_from(obj)
 
 
@@ -372,7 +376,7 @@ def _is_side_effect(changed: Changed) -> bool:
     return (before.spec, before.role) == (after.spec, after.role)
 
 
-def _run(spec: ServiceSpec) -> object:
+def _access_fields(spec: ServiceSpec) -> object:
     """Return the parts of a service spec that determine what its containers can access. For a privileged service, these
     include placement, published ports, and the labels that templates can read."""
     task = spec.task
@@ -388,7 +392,7 @@ NODE_PORTS = frozenset((22, *range(2375, 2381)))
 """SSH, Docker's API and the managers' default ports."""
 
 
-def _own_ports(view: View) -> frozenset[int]:
+def _node_ports(view: View) -> frozenset[int]:
     """Return the ports on which the nodes themselves listen."""
     addresses = [view.settings.ui_addr]
     for node in view.nodes():

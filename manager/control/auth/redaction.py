@@ -22,10 +22,10 @@ from pyswarm.specs import ServiceSpec
 
 def box(obj: Object) -> ObjectBox:
     """Remove an object's confidential fields, and wrap it in the envelope message that the API sends."""
-    return ObjectBox(**{kind_of(obj): blanked(obj)})  # pyright: ignore[reportArgumentType] - keyed by kind
+    return ObjectBox(**{kind_of(obj): redacted(obj)})  # pyright: ignore[reportArgumentType] - keyed by kind
 
 
-def blanked(obj: Object) -> Object:
+def redacted(obj: Object) -> Object:
     """Return the object without secret payloads, private keys, registry credentials and users."""
     match obj:
         case Secret():

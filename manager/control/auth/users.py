@@ -37,18 +37,18 @@ from pyswarm.transport.rpc import Peer
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-MOST = 1_000
+MAX_USERS = 1_000
 """The maximum number of users. It is limited because all users are stored in the single cluster record."""
-MOST_GRANTS = 100
-MOST_SESSIONS = 10
+MAX_GRANTS = 100
+MAX_SESSIONS = 10
 """The maximum number of sessions per user. A further sign-in replaces the oldest session."""
-SESSION = 12 * 3600.0
+SESSION_LIFETIME = 12 * 3600.0
 """The longest duration of a session, in seconds."""
-IDLE = 1800.0
+IDLE_TIMEOUT = 1800.0
 """Seconds without activity after which a session ends."""
-WAITING = 20
+MAX_QUEUED_CHECKS = 20
 """The maximum number of queued password checks. They run one at a time, because each takes 32 MiB."""
-WRONG = "incorrect user name or password"
+BAD_CREDENTIALS = "incorrect user name or password"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
 _STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
@@ -68,11 +68,11 @@ class UserService:
         self._seal = seal
         self._unseal = unseal
         self._attempts = LoginRateLimiter()
-        self._looking = asyncio.Lock()
+        self._hash_lock = asyncio.Lock()
         self._waiting = 0
 
     async def users(self, request: Empty, peer: Peer) -> UsersResponse:
-        return UsersResponse(users=tuple(map(shown, await self._controller.read_latest(users_of))))
+        return UsersResponse(users=tuple(map(redacted_user, await self._controller.read_latest(users_of))))
 
     async def save_user(self, request: SaveUserRequest, peer: Peer) -> User:
         _check(request)
@@ -94,7 +94,7 @@ class UserService:
             self._put(tx, peer, [*(user for user in users if user is not known), saved])
             return saved
 
-        return shown(await self._controller.submit(write))
+        return redacted_user(await self._controller.submit(write))
 
     async def remove_user(self, request: RemoveUserRequest, peer: Peer) -> Empty:
         def write(tx: Transaction) -> None:
@@ -121,7 +121,7 @@ class UserService:
         def write(tx: Transaction) -> None:
             user = named(users_of(tx.view), name)
             changed = replace(user, password=digest, sessions=())
-            self._put(tx, peer, _with(users_of(tx.view), changed), own=user.id == access.user_id)
+            self._put(tx, peer, _with_user(users_of(tx.view), changed), own=user.id == access.user_id)
 
         await self._controller.submit(write)
         return Empty()
@@ -137,21 +137,23 @@ class UserService:
             users = users_of(tx.view)
             user = next((each for each in users if each.id == known.id), None)
             if user is None or user.password != known.password:
-                raise PermissionDenied(WRONG)
-            unexpired = [each for each in user.sessions if each.ends > now][1 - MOST_SESSIONS :]
-            session = SignedIn(digest=session_digest(token), ends=now + IDLE, limit=now + SESSION)
-            _write(tx, _with(users, replace(user, sessions=(*unexpired, session))))
+                raise PermissionDenied(BAD_CREDENTIALS)
+            unexpired = [each for each in user.sessions if each.ends > now][1 - MAX_SESSIONS :]
+            session = SignedIn(
+                digest=session_digest(token), ends=now + IDLE_TIMEOUT, limit=now + SESSION_LIFETIME
+            )
+            _write(tx, _with_user(users, replace(user, sessions=(*unexpired, session))))
 
         await self._controller.submit(write)
         log.info("%s signed in from %s", known.name, request.source or "this machine")
-        return SignInResponse(session=token, ends=now + IDLE)
+        return SignInResponse(session=token, ends=now + IDLE_TIMEOUT)
 
     async def renew_session(self, request: Empty, peer: Peer) -> Empty:
         """Restart the idle timeout of the caller's session."""
         digest = session_digest(peer.session)
 
         def write(tx: Transaction) -> None:
-            users, ends = users_of(tx.view), tx.now + IDLE
+            users, ends = users_of(tx.view), tx.now + IDLE_TIMEOUT
             for user in users:
                 renewed = tuple(
                     replace(each, ends=min(ends, each.limit))
@@ -160,7 +162,7 @@ class UserService:
                     for each in user.sessions
                 )
                 if renewed != user.sessions:
-                    _write(tx, _with(users, replace(user, sessions=renewed)))
+                    _write(tx, _with_user(users, replace(user, sessions=renewed)))
 
         if peer.session:
             await self._controller.submit(write)
@@ -174,7 +176,7 @@ class UserService:
             for user in users:
                 left = tuple(each for each in user.sessions if each.digest != digest)
                 if left != user.sessions:
-                    _write(tx, _with(users, replace(user, sessions=left)))
+                    _write(tx, _with_user(users, replace(user, sessions=left)))
 
         if peer.session:
             await self._controller.submit(write)
@@ -187,23 +189,23 @@ class UserService:
         users = await self._controller.read_latest(users_of)
         user = next((each for each in users if each.name == name), None)
         stored = self._unseal(user.password) if user is not None and user.password else b""
-        fits = await self._slowly(lambda: passwords.fits(password, stored))
+        fits = await self._run_hash(lambda: passwords.matches(password, stored))
         if user is None or not fits:
             self._attempts.failed(name, source, self._clock.now())
             log.warning("failed sign-in for %r from %s", name[:100], source or "this machine")
-            raise PermissionDenied(WRONG)
+            raise PermissionDenied(BAD_CREDENTIALS)
         self._attempts.succeeded(name, source)
         return user
 
     async def _digest(self, password: str) -> bytes:
-        return self._seal(await self._slowly(lambda: passwords.digest(password)))
+        return self._seal(await self._run_hash(lambda: passwords.digest(password)))
 
-    async def _slowly(self, work: Callable[[], T]) -> T:
-        if self._waiting >= WAITING:
+    async def _run_hash(self, work: Callable[[], T]) -> T:
+        if self._waiting >= MAX_QUEUED_CHECKS:
             raise Unavailable("too many concurrent sign-ins: try again in a moment")
         self._waiting += 1
         try:
-            async with self._looking:
+            async with self._hash_lock:
                 return await asyncio.to_thread(work)
         finally:
             self._waiting -= 1
@@ -231,7 +233,7 @@ def named(users: Collection[User], name: str) -> User:
     raise NotFound(f"no such user: {name}{did_you_mean(name, [user.name for user in users])}")
 
 
-def shown(user: User) -> User:
+def redacted_user(user: User) -> User:
     """Return the user without their password digest and sessions."""
     return replace(user, password=b"", sessions=())
 
@@ -243,7 +245,7 @@ def _write(tx: Transaction, users: Sequence[User]) -> None:
     tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
 
 
-def _with(users: Sequence[User], changed: User) -> Sequence[User]:
+def _with_user(users: Sequence[User], changed: User) -> Sequence[User]:
     return [changed if user.name == changed.name else user for user in users]
 
 
@@ -252,8 +254,8 @@ def _new(tx: Transaction, request: SaveUserRequest, users: Sequence[User]) -> Us
         named(users, request.name)
     if any(user.name.lower() == request.name.lower() for user in users):
         raise Conflict(f"a user whose name differs from {request.name} only in letter case already exists")
-    if len(users) >= MOST:
-        raise Invalid(f"a cluster can have at most {MOST} users")
+    if len(users) >= MAX_USERS:
+        raise Invalid(f"a cluster can have at most {MAX_USERS} users")
     if not request.grants:
         raise Invalid(f"user {request.name}: specify at least one role")
     return User(id=tx.view.new_id(), name=request.name, grants=request.grants, created_at=tx.now)
@@ -270,8 +272,8 @@ def _check(request: SaveUserRequest) -> None:
         raise Invalid("the name root is reserved for local access on a manager: choose another name")
     if request.password:
         passwords.check(request.password)
-    if len(request.grants) > MOST_GRANTS:
-        raise Invalid(f"user {request.name}: at most {MOST_GRANTS} roles are allowed")
+    if len(request.grants) > MAX_GRANTS:
+        raise Invalid(f"user {request.name}: at most {MAX_GRANTS} roles are allowed")
     for grant in request.grants:
         _check_grant(grant)
 
