@@ -48,12 +48,12 @@ def _attribute(shape: Any, **properties: object) -> Any:
 
     The return type is `Any` because type checkers must see the result as a `Shape`.
     """
-    made = Attribute(shape)
+    attribute = Attribute(shape)
     if isinstance(shape, Attribute):
         properties = {name: getattr(shape, name) for name in Attribute.__slots__} | properties
     for name, value in properties.items():
-        setattr(made, name, value)
-    return made
+        setattr(attribute, name, value)
+    return attribute
 
 
 def given(shape: Shape[T], default: T) -> Shape[T]:

@@ -78,23 +78,23 @@ class Builds:
         self._project = project
         self._stack = stack
         self._report = report
-        self._made: dict[str, Build | None] = {}
+        self._builds: dict[str, Build | None] = {}
 
     def of(self, name: str) -> Build | None:
         """Return a service's build, or None if it has none or its build depends on itself."""
-        if name not in self._made:
-            self._made[name] = None
+        if name not in self._builds:
+            self._builds[name] = None
             service = self._project.services.get(name) or self._project.disabled.get(name)
             if service is not None and service.build is not None:
-                self._made[name] = self._build(name, service.build, service)
-        return self._made[name]
+                self._builds[name] = self._build(name, service.build, service)
+        return self._builds[name]
 
     def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:
         """Return the additional contexts with `service:` references replaced by images, and the builds of those
         images."""
         contexts, bases = dict(build.additional_contexts), list[Build]()
-        for key, place in build.additional_contexts.items():
-            kind, _, other = place.partition(":")
+        for key, location in build.additional_contexts.items():
+            kind, _, other = location.partition(":")
             if kind == "service" and (base := self.of(other)) is not None:
                 contexts[key] = f"docker-image://{base.image}"
                 bases.append(base)

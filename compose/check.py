@@ -28,7 +28,7 @@ class _Checker:
         self._secrets = mapping(root.get("secrets"))
         self._configs = mapping(root.get("configs"))
         self._models = mapping(root.get("models"))
-        self._mistaken = report.mistaken(2)
+        self._invalid = report.mistaken(2)
 
     def run(self) -> None:
         for name, node in self._services.items():
@@ -45,7 +45,7 @@ class _Checker:
     def _service(self, path: str, node: Node) -> None:
         value = mapping(node)
         has_source = any(_is_set(value.get(key)) for key in ("image", "build", "provider"))
-        if not has_source and path not in self._mistaken:
+        if not has_source and path not in self._invalid:
             empty = (
                 f": {image.via} is empty" if (image := value.get("image")) is not None and image.via else ""
             )
@@ -61,26 +61,26 @@ class _Checker:
         self._build(value, path)
         self._watch(value, path)
 
-    def _near(self, name: str, known: Collection[str]) -> str:
+    def _suggestion(self, name: str, known: Collection[str]) -> str:
         return "" if self._report.full else near_miss(name, tuple(known))
 
-    def _undefined(self, what: str, name: str, known: Collection[str], path: str, at: Position) -> None:
-        hint = self._near(name, known) or f': define it under the top-level "{what}s"'
-        self._report.error(f'{what} "{name}" is not defined{hint}', path, at)
+    def _undefined(self, kind: str, name: str, known: Collection[str], path: str, at: Position) -> None:
+        hint = self._suggestion(name, known) or f': define it under the top-level "{kind}s"'
+        self._report.error(f'{kind} "{name}" is not defined{hint}', path, at)
 
     def _networks_of(self, value: Mapping[str, Node], path: str) -> None:
         networks = value.get("networks") or Node({})
         for name, settings in mapping(networks).items():
-            place = child_path(f"{path}.networks", name)
+            item_path = child_path(f"{path}.networks", name)
             if name not in self._networks:
-                self._undefined("network", name, self._networks, place, networks.key_position(name))
+                self._undefined("network", name, self._networks, item_path, networks.key_position(name))
             given = {key: settings.get(key) for key in ("ipv4_address", "ipv6_address")}
             more = sequence(settings.get("link_local_ips"))
             given |= {f"link_local_ips[{index}]": address for index, address in enumerate(more)}
             for key, address in given.items():
                 if address is not None and not _is_address(address.text()):
                     self._report.error(
-                        f'"{address.text()}" is not an IP address', f"{place}.{key}", address.pos
+                        f'"{address.text()}" is not an IP address', f"{item_path}.{key}", address.pos
                     )
         mode = value.get("network_mode")
         if mode is not None and mode.value and mapping(networks):
@@ -89,33 +89,33 @@ class _Checker:
             )
 
     def _references(self, value: Mapping[str, Node], path: str) -> None:
-        for what, known in (("secret", self._secrets), ("config", self._configs)):
-            for index, item in enumerate(sequence(value.get(f"{what}s"))):
-                self._file_mount(what, known, item, f"{path}.{what}s[{index}]")
+        for kind, known in (("secret", self._secrets), ("config", self._configs)):
+            for index, item in enumerate(sequence(value.get(f"{kind}s"))):
+                self._file_mount(kind, known, item, f"{path}.{kind}s[{index}]")
         for index, item in enumerate(sequence(below(value.get("build"), "secrets"))):
             self._file_mount("secret", self._secrets, item, f"{path}.build.secrets[{index}]")
         models = value.get("models") or Node({})
         for name in mapping(models):
             if name not in self._models:
-                place = child_path(f"{path}.models", name)
-                self._undefined("model", name, self._models, place, models.key_position(name))
+                item_path = child_path(f"{path}.models", name)
+                self._undefined("model", name, self._models, item_path, models.key_position(name))
         config = below(value.get("credential_spec"), "config")
         if config is not None and config.text() not in self._configs:
             self._undefined(
                 "config", config.text(), self._configs, f"{path}.credential_spec.config", config.pos
             )
 
-    def _file_mount(self, what: str, known: Mapping[str, Node], item: Node, path: str) -> None:
+    def _file_mount(self, kind: str, known: Mapping[str, Node], item: Node, path: str) -> None:
         source = item.get("source")
         if source is None:
             self._report.error('key "source" is missing', path, item.pos)
         elif source.text() not in known:
-            self._undefined(what, source.text(), known, path, source.pos)
+            self._undefined(kind, source.text(), known, path, source.pos)
 
     def _depends(self, value: Mapping[str, Node], path: str) -> None:
         depends = value.get("depends_on") or Node({})
         for target, settings in mapping(depends).items():
-            place = f"{path}.{settings.via}" if settings.via else child_path(f"{path}.depends_on", target)
+            item_path = f"{path}.{settings.via}" if settings.via else child_path(f"{path}.depends_on", target)
             position = depends.key_position(target)
             required = settings.get("required")
             if target in self._services:
@@ -123,16 +123,16 @@ class _Checker:
             if required is not None and required.value is False:
                 if target not in self._disabled:
                     self._report.warn(
-                        f'service "{target}" is not defined: the dependency is ignored', place, position
+                        f'service "{target}" is not defined: the dependency is ignored', item_path, position
                     )
                 continue
             if target in self._disabled:
                 profiles = ", ".join(item.text() for item in sequence(self._disabled[target].get("profiles")))
                 message = f'service "{target}" is only enabled by the profile {profiles}'
-                self._report.error(f"{message}: enable it, or set required: false", place, position)
+                self._report.error(f"{message}: enable it, or set required: false", item_path, position)
                 continue
-            hint = self._near(target, self._services)
-            self._report.error(f'service "{target}" is not defined{hint}', place, position)
+            hint = self._suggestion(target, self._services)
+            self._report.error(f'service "{target}" is not defined{hint}', item_path, position)
 
     def _health(self, value: Mapping[str, Node], path: str) -> None:
         health = value.get("healthcheck")
@@ -211,33 +211,33 @@ class _Checker:
             ("pids_limit", "limits", "pids"),
             ("mem_reservation", "reservations", "memory"),
         ):
-            mine, theirs = value.get(key), below(value.get("deploy"), "resources", where, other)
-            if mine is not None and theirs is not None and mine.value != theirs.value:
+            short_form, deploy_form = value.get(key), below(value.get("deploy"), "resources", where, other)
+            if short_form is not None and deploy_form is not None and short_form.value != deploy_form.value:
                 self._report.error(
                     f'"{key}" and "deploy.resources.{where}.{other}" differ: set one of them',
                     f"{path}.{key}",
-                    mine.pos,
-                    (("other", theirs.pos),),
+                    short_form.pos,
+                    (("other", deploy_form.pos),),
                 )
 
     def _mounts(self, value: Mapping[str, Node], path: str) -> None:
         for index, mount in enumerate(sequence(value.get("volumes"))):
-            place = f"{path}.volumes[{index}]"
+            item_path = f"{path}.volumes[{index}]"
             if not isinstance(mount.value, dict):
                 continue  # already reported while parsing
             kind, source, target = mount.get("type"), mount.get("source"), mount.get("target")
             if target is None or not target.value:
-                self._report.error('key "target" is missing', place, mount.pos)
+                self._report.error('key "target" is missing', item_path, mount.pos)
             if kind is None:
                 continue
             if kind.value in ("bind", "image") and (source is None or not source.value):
-                self._report.error(f'a mount of type {kind.value} needs "source"', place, mount.pos)
+                self._report.error(f'a mount of type {kind.value} needs "source"', item_path, mount.pos)
             if source is None or not source.value:
                 continue
             if kind.value == "volume" and source.text() not in self._volumes:
-                self._undefined("volume", source.text(), self._volumes, place, source.pos)
+                self._undefined("volume", source.text(), self._volumes, item_path, source.pos)
             if kind.value == "tmpfs":
-                self._report.warn("has no effect: a tmpfs has no source", f"{place}.source", source.pos)
+                self._report.warn("has no effect: a tmpfs has no source", f"{item_path}.source", source.pos)
 
     def _build(self, value: Mapping[str, Node], path: str) -> None:
         build = value.get("build")
@@ -251,9 +251,9 @@ class _Checker:
         for name, context in mapping(build.get("additional_contexts")).items():
             target = context.text().removeprefix("service:")
             if target != context.text() and target not in {**self._services, **self._disabled}:
-                hint = self._near(target, self._services)
-                place = child_path(f"{path}.build.additional_contexts", name)
-                self._report.error(f'service "{target}" is not defined{hint}', place, context.pos)
+                hint = self._suggestion(target, self._services)
+                item_path = child_path(f"{path}.build.additional_contexts", name)
+                self._report.error(f'service "{target}" is not defined{hint}', item_path, context.pos)
         platform = value.get("platform")
         platforms = sequence(build.get("platforms"))
         if platform is not None and platforms and platform.value not in [item.value for item in platforms]:
@@ -274,17 +274,17 @@ class _Checker:
     # ------------------------------------------------------------------------------------ the rest
 
     def _sources(self, kind: str, entries: Mapping[str, Node]) -> None:
-        ways = ("file", "environment", "content")
+        keys = ("file", "environment", "content")
         for name, node in entries.items():
             path = child_path(kind, name)
             external = node.get("external")
             if external is not None and external.value is True:
                 continue
-            given = [way for way in ways if node.get(way) is not None]
+            given = [key for key in keys if node.get(key) is not None]
             if not given and node.get("driver") is None:
-                self._report.error(f"needs one of {', '.join(ways)}, or external: true", path, node.pos)
+                self._report.error(f"needs one of {', '.join(keys)}, or external: true", path, node.pos)
             elif len(given) > 1:
-                names = " and ".join(f'"{way}"' for way in given)
+                names = " and ".join(f'"{key}"' for key in given)
                 self._report.error(f"{names} cannot be used together", path, node.key_position(given[1]))
 
     def _external(self, kind: str, entries: Mapping[str, Node]) -> None:
@@ -343,9 +343,9 @@ class _Checker:
                 cycle = [*trail[trail.index(following) :], following]
                 depends = self._services[trail[-1]].get("depends_on")
                 assert depends is not None
-                alone = len(cycle) == 2
+                self_cycle = len(cycle) == 2
                 self._report.error(
-                    "depends on itself" if alone else f"dependency cycle: {' -> '.join(cycle)}",
+                    "depends on itself" if self_cycle else f"dependency cycle: {' -> '.join(cycle)}",
                     f"{child_path('services', trail[-1])}.depends_on",
                     depends.key_position(following),
                 )

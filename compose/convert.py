@@ -110,10 +110,12 @@ class _Converter:
             else:
                 self._report.warn(f'"{key}" has no effect: {support.text}', *where)
         services = [self._service(name, service) for name, service in sorted(self._services.items())]
-        mistaken = self._report.mistaken(2)
+        invalid = self._report.mistaken(2)
         for name, spec in zip(sorted(self._services), services, strict=True):
-            if child_path("services", name) not in mistaken:
-                spec_validation.check_service(name, self._as_run(spec), self._project, self._report)
+            if child_path("services", name) not in invalid:
+                spec_validation.check_service(
+                    name, self._with_project_label(spec), self._project, self._report
+                )
         networks, external_networks = self._networks()
         volumes, external_volumes = self._volumes(services)
         secrets = self._file_objects("secret", self._project.secrets)
@@ -126,8 +128,8 @@ class _Converter:
             services=tuple(services),
             networks=networks,
             volumes=volumes,
-            secrets=tuple(self._secret(name, what, data) for name, what, data in secrets),
-            configs=tuple(self._config(name, what, data) for name, what, data in configs),
+            secrets=tuple(self._secret(name, entry, data) for name, entry, data in secrets),
+            configs=tuple(self._config(name, entry, data) for name, entry, data in configs),
             external_networks=external_networks,
             external_volumes=external_volumes,
             external_secrets=self._external("secret", self._project.secrets),
@@ -144,7 +146,7 @@ class _Converter:
     def _at(self, service: str, *steps: str | int) -> tuple[str, Position]:
         return self._project.place("services", service, *steps)
 
-    def _full(self, service: str) -> str:
+    def _full_name(self, service: str) -> str:
         return f"{self._stack}_{service}"
 
     def _awaited_services(self) -> frozenset[str]:
@@ -170,7 +172,7 @@ class _Converter:
 
     # ---------------------------------------------------------------------------------- services
 
-    def _as_run(self, spec: ServiceSpec) -> ServiceSpec:
+    def _with_project_label(self, spec: ServiceSpec) -> ServiceSpec:
         """Add the project label to the containers of a `compose up` service, so that the managers can tell it
         from a service of `stack deploy`.
         """
@@ -190,7 +192,7 @@ class _Converter:
         mode = self._mode(service, deploy, extra)
         placement = convert_fields.placement(service, deploy, extra)
         spec = ServiceSpec(
-            name=self._full(name),
+            name=self._full_name(name),
             labels={**deploy.labels, **self._labels, IMAGE_LABEL: image},
             task=TaskSpec(
                 container=self._container(name, service, image),
@@ -211,7 +213,7 @@ class _Converter:
             ),
             depends_on=tuple(
                 Dependency(
-                    service=self._full(target),
+                    service=self._full_name(target),
                     condition=cast(
                         Literal["service_started", "service_healthy", "service_completed_successfully"],
                         dependency.condition,
@@ -259,11 +261,11 @@ class _Converter:
         succeed.
         """
         job = mode.kind.endswith("-job")
-        once = job or name in self._awaited
+        runs_once = job or name in self._awaited
         declared = deploy.restart_policy
         if declared is not None:
             condition = _CONDITIONS.get(declared.condition, declared.condition) or (
-                "on-failure" if once else "any"
+                "on-failure" if runs_once else "any"
             )
             if job and condition == "any":
                 self._report.warn(
@@ -278,7 +280,7 @@ class _Converter:
                 window=declared.window or None,
             )
         else:
-            policy = convert_fields.compose_restart(service.restart, once, job)
+            policy = convert_fields.compose_restart(service.restart, runs_once, job)
         if extra.restart_max_delay is not None:
             policy = replace(policy, max_delay=extra.restart_max_delay)
         return policy
@@ -367,7 +369,7 @@ class _Converter:
                 f'"{value}" is not a container of this file: refer to one of its services as "service:NAME"',
                 *self._at(name, key),
             )
-        return f"service:{self._full(other)}"
+        return f"service:{self._full_name(other)}"
 
     def _service_of(self, container: str) -> str:
         """Return the service whose container has this name, or "" if it is not in this file."""
@@ -465,23 +467,23 @@ class _Converter:
             )
             return ()
         for index, port in enumerate(service.ports):
-            place, at = self._at(name, "ports", index)
+            item_path, at = self._at(name, "ports", index)
             if deploy.endpoint_mode == "dnsrr" and port.mode == "ingress":
                 self._report.error(
                     "endpoint_mode dnsrr has no virtual IP, so its ports cannot use the routing mesh: "
                     "publish them with mode: host",
-                    place,
+                    item_path,
                     at,
                 )
             for published in convert_fields.published(port.published):
                 ports.append(convert_fields.port(port, published))
-                self._claim(name, ports[-1], place, at)
+                self._claim(name, ports[-1], item_path, at)
             if len(ports) > MAX_PORTS:
-                self._report.error(f"a service cannot have more than {MAX_PORTS} ports", place, at)
+                self._report.error(f"a service cannot have more than {MAX_PORTS} ports", item_path, at)
                 break
         return tuple(ports)
 
-    def _claim(self, name: str, port: PortConfig, place: str, at: Position) -> None:
+    def _claim(self, name: str, port: PortConfig, item_path: str, at: Position) -> None:
         """Reserve an ingress port for a service, and report a conflict with another service."""
         if port.publish_mode != "ingress" or not port.published_port:
             return
@@ -490,7 +492,7 @@ class _Converter:
         if first[1] != at and first[0] != name:
             message = f"port {port.published_port}/{port.protocol} is also published by service {first[0]}"
             self._report.error(
-                f"{message}: choose another port, or use mode: host", place, at, (("first", first[1]),)
+                f"{message}: choose another port, or use mode: host", item_path, at, (("first", first[1]),)
             )
 
     def _own_network(self, service: model.Service) -> str:
@@ -513,13 +515,13 @@ class _Converter:
             except Invalid as error:
                 self._report.error(str(error), self._at(name, "tmpfs", index)[0], self._at(name, "tmpfs")[1])
         known = {mount.target for mount in mounts}
-        for mount in self._borrowed(name, service, frozenset((name,))):
+        for mount in self._mounts_from(name, service, frozenset((name,))):
             if mount.target not in known:
                 known.add(mount.target)
                 mounts.append(mount)
         return tuple(mounts)
 
-    def _borrowed(self, name: str, service: model.Service, seen: frozenset[str]) -> list[Mount]:
+    def _mounts_from(self, name: str, service: model.Service, seen: frozenset[str]) -> list[Mount]:
         """Return the mounts that `volumes_from` adds."""
         mounts: list[Mount] = []
         for entry in service.volumes_from:
@@ -531,9 +533,9 @@ class _Converter:
                 )
             elif source not in seen:
                 other = self._services[source]
-                theirs = [self._mount(mount) for mount in other.volumes]
-                theirs += self._borrowed(source, other, seen | {source})
-                mounts += [replace(mount, read_only=True) if access == "ro" else mount for mount in theirs]
+                inherited = [self._mount(mount) for mount in other.volumes]
+                inherited += self._mounts_from(source, other, seen | {source})
+                mounts += [replace(mount, read_only=True) if access == "ro" else mount for mount in inherited]
         return mounts
 
     def _mount(self, mount: model.Mount) -> Mount:
@@ -605,7 +607,7 @@ class _Converter:
     def _networks(self) -> tuple[tuple[NetworkSpec, ...], tuple[str, ...]]:
         """Return the specs of the networks that services use, and the names of external networks."""
         used = sorted({key for name in self._services for key in self._networks_of(name)})
-        made: list[NetworkSpec] = []
+        specs: list[NetworkSpec] = []
         outside: set[str] = set()
         for key in used:
             network = self._project.networks.get(key, model.Network())
@@ -613,9 +615,9 @@ class _Converter:
                 if network.name not in OWN_NETWORKS:
                     outside.add(network.name)
                 continue
-            made.append(self._network(key, network))
-            spec_validation.check_network(key, made[-1], self._project, self._report)
-        return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
+            specs.append(self._network(key, network))
+            spec_validation.check_network(key, specs[-1], self._project, self._report)
+        return tuple(sorted(specs, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _network(self, key: str, network: model.Network) -> NetworkSpec:
         driver = network.driver or "overlay"
@@ -667,7 +669,7 @@ class _Converter:
             for mount in service.volumes
             if mount.type in ("volume", "cluster") and mount.source in self._project.volumes
         }
-        made: dict[str, VolumeSpec] = {}
+        specs: dict[str, VolumeSpec] = {}
         outside: set[str] = set()
         for key in sorted(used):
             volume = self._project.volumes[key]
@@ -683,10 +685,10 @@ class _Converter:
                 spec_validation.check_templated_volume(key, volume.pyswarm, self._project, self._report)
                 continue  # a templated name means one volume per task, which each node creates from the mount
             labels = {**volume.labels, **self._labels}
-            made[key] = convert_fields.volume(volume.pyswarm, name, labels, driver)
-            spec_validation.check_volume(key, made[key], self._project, self._report)
-        spec_validation.check_protection(made, services, self._project, self._report)
-        return tuple(sorted(made.values(), key=lambda spec: spec.name)), tuple(sorted(outside))
+            specs[key] = convert_fields.volume(volume.pyswarm, name, labels, driver)
+            spec_validation.check_volume(key, specs[key], self._project, self._report)
+        spec_validation.check_protection(specs, services, self._project, self._report)
+        return tuple(sorted(specs.values(), key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
         services = self._services.values()

@@ -199,10 +199,10 @@ def autoscale(said: model.AutoscaleRule | None) -> Autoscale | None:
     )
 
 
-def canary(said: model.CanaryRule | None) -> Canary | None:
-    if said is None:
+def canary(config: model.CanaryRule | None) -> Canary | None:
+    if config is None:
         return None
-    return Canary(weight=said.weight, duration=said.duration, max_error_rate=said.max_error_rate)
+    return Canary(weight=config.weight, duration=config.duration, max_error_rate=config.max_error_rate)
 
 
 def environment(environment: Mapping[str, str | None]) -> tuple[str, ...]:

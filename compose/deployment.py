@@ -57,11 +57,11 @@ def request_of(specs: StackSpecs, *, prune: bool = False, resolve_image: str = "
 async def check(managers: Managers, request: DeployRequest, volumes: Sequence[str]) -> None:
     """Have the managers validate the request, and check that the external `volumes` exist. Raises Invalid with all
     problems."""
-    there = {each.spec.name for each in await managers.volumes()} if volumes else set[str]()
+    existing = {each.spec.name for each in await managers.volumes()} if volumes else set[str]()
     problems = [
         f"volume {name} is external and does not exist: create it with `pyswarm volume create {name}`"
         for name in volumes
-        if name not in there
+        if name not in existing
     ]
     try:
         answer = await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
@@ -140,5 +140,5 @@ async def waited_for(managers: Managers, request: DeployRequest, answer: DeployR
     if len(found) >= len(request.services):
         return tuple(each.id for each in found)
     wanted = {each.name for each in request.services}
-    mine = await managers.services([("label", f"{STACK_LABEL}={request.stack}")])
-    return tuple(each.id for each in mine if each.spec.name in wanted)
+    stack_services = await managers.services([("label", f"{STACK_LABEL}={request.stack}")])
+    return tuple(each.id for each in stack_services if each.spec.name in wanted)

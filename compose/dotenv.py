@@ -29,17 +29,17 @@ class _Environment(Mapping[str, str]):
 
     def __init__(self, lookup: Lookup, above: Mapping[str, str]) -> None:
         self._lookup = lookup
-        self._above = above
+        self._earlier = above
 
     def __getitem__(self, name: str) -> str:
         value = self._lookup(name)
-        return self._above[name] if value is None else value
+        return self._earlier[name] if value is None else value
 
     def __iter__(self):
-        return iter(self._above)
+        return iter(self._earlier)
 
     def __len__(self) -> int:
-        return len(self._above)
+        return len(self._earlier)
 
 
 def parse(source: Source, lookup: Lookup = nothing, above: Mapping[str, str] | None = None) -> dict[str, str]:
@@ -60,20 +60,20 @@ def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
         if not name or any(char.isspace() for char in name):
             raise _error(source, number, f'variable name "{name}" is empty or contains whitespace')
         if equals:
-            if _NO_TEXT.search(name + value):
-                raise _no_text(source, number, name)
+            if _INVALID_BYTES.search(name + value):
+                raise _not_utf8(source, number, name)
             found[name] = value
         elif (inherited := lookup(name)) is not None:
             found[name] = inherited
     return found
 
 
-_NO_TEXT = re.compile("[\udc80-\udcff]")
+_INVALID_BYTES = re.compile("[\udc80-\udcff]")
 """Matches the surrogates that stand for bytes which are not valid UTF-8."""
 
 
-def _no_text(source: Source, line: int, name: str) -> ComposeErrors:
-    return _error(source, line, f"{_NO_TEXT.sub('?', name)} is not valid UTF-8: save the file as UTF-8")
+def _not_utf8(source: Source, line: int, name: str) -> ComposeErrors:
+    return _error(source, line, f"{_INVALID_BYTES.sub('?', name)} is not valid UTF-8: save the file as UTF-8")
 
 
 def _error(source: Source, line: int, message: str) -> ComposeErrors:
@@ -85,12 +85,12 @@ class _Parser:
         self._source = source
         self._text = source.text
         self._lookup = lookup
-        self._above = above
+        self._earlier = above
         self._at = 0
 
     def parse(self) -> dict[str, str]:
         found: dict[str, str] = {}
-        known = dict(self._above)
+        known = dict(self._earlier)
         while self._to_statement():
             start = self._at
             name, inherited = self._name()
@@ -100,8 +100,8 @@ class _Parser:
                     continue
             else:
                 value = self._value(_Environment(self._lookup, known))
-                if _NO_TEXT.search(name + value):
-                    raise _no_text(self._source, self._line(start), name)
+                if _INVALID_BYTES.search(name + value):
+                    raise _not_utf8(self._source, self._line(start), name)
             if not name[:1].isdigit():
                 found[name] = known[name] = value
         return found
@@ -149,11 +149,11 @@ class _Parser:
                 self._line(self._at),
                 f'variable name "{name}" contains a space: write NAME=value',
             )
-        alone = end >= len(text) or text[end] == "\n"
+        bare = end >= len(text) or text[end] == "\n"
         self._at = min(end + 1, len(text))
         while self._at < len(text) and text[self._at] in _SPACES:
             self._at += 1
-        return name, alone
+        return name, bare
 
     def _value(self, environment: Mapping[str, str]) -> str:
         quote = self._text[self._at : self._at + 1]

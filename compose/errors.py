@@ -53,11 +53,11 @@ class Problem:
     """Other relevant positions, each with a label: ("extended here", position)."""
 
     def __str__(self) -> str:
-        place = f"{self.path}: " if self.path else ""
-        notes = "".join(f" ({what} at {where})" for what, where in self.related)
+        prefix = f"{self.path}: " if self.path else ""
+        notes = "".join(f" ({label} at {where})" for label, where in self.related)
         if self.position is NOWHERE:
-            return f"{place}{self.message}{notes}"
-        return f"{self.position}: {place}{self.message}{notes}"
+            return f"{prefix}{self.message}{notes}"
+        return f"{self.position}: {prefix}{self.message}{notes}"
 
     def excerpt(self) -> str:
         """Return the offending line with a caret below it, or "" if the position has no line."""
@@ -65,9 +65,9 @@ class Problem:
         line = position.source.line(position.line)
         if not line:
             return ""
-        lead = "".join("\t" if char == "\t" else " " for char in line[: position.column - 1])
+        indent = "".join("\t" if char == "\t" else " " for char in line[: position.column - 1])
         number = f"{position.line:>5} | "
-        return f"{number}{line}\n{' ' * (len(number) - 2)}| {lead}^"
+        return f"{number}{line}\n{' ' * (len(number) - 2)}| {indent}^"
 
 
 class ComposeErrors(Invalid):
@@ -173,11 +173,11 @@ def in_order(problems: Sequence[Problem]) -> list[Problem]:
     for problem in problems:
         files.setdefault(problem.position.source.name, len(files))
 
-    def place(problem: Problem) -> tuple[int, int, int]:
+    def prefix(problem: Problem) -> tuple[int, int, int]:
         position = problem.position
         return files[position.source.name], position.line, position.column
 
-    return sorted(problems, key=place)
+    return sorted(problems, key=prefix)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -187,6 +187,6 @@ def near_miss(word: str, known: tuple[str, ...]) -> str:
 
     matches = get_close_matches(word, known, n=1, cutoff=0.6)
     if not matches and len(word) > 2:
-        squeezed = word.replace("-", "_").replace("_", "").lower()
-        matches = [name for name in known if name.replace("_", "") == squeezed]
+        normalized = word.replace("-", "_").replace("_", "").lower()
+        matches = [name for name in known if name.replace("_", "") == normalized]
     return f' (did you mean "{matches[0]}"?)' if matches else ""

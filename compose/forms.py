@@ -142,21 +142,21 @@ def ports(port: Shape[A]) -> Shape[list[A]]:
             return wrong_type("a list", node, path, report)
         found: list[Node] = []
         for index, item in enumerate(node.value):
-            place = f"{path}[{index}]"
+            item_path = f"{path}[{index}]"
             value = item.value
             if isinstance(value, dict):
-                found.append(long.read(item, place, report))
+                found.append(long.read(item, item_path, report))
             elif isinstance(value, (int, str)) and not isinstance(value, bool):
                 try:
                     found.extend(_lift_ports(parse_port(str(value)), item))
                     if len(found) > MAX_PORTS:
                         raise ShortSyntaxError(f"a service cannot have more than {MAX_PORTS} ports")
                 except ShortSyntaxError as error:
-                    wrong_value(str(error), item, place, report)
+                    wrong_value(str(error), item, item_path, report)
                     if report.templates:
                         found.append(item)
             else:
-                wrong_type("a port, a string or a mapping", item, place, report)
+                wrong_type("a port, a string or a mapping", item, item_path, report)
         return Node(found, node.pos, None, node.tag)
 
     return Custom("a list", read, ListOf(port))
@@ -260,13 +260,13 @@ def env_files(file: Shape[A]) -> Shape[list[A]]:
             return wrong_type("a string or a list", node, path, report)
         files: list[Node] = []
         for index, item in enumerate(items):
-            place = f"{path}[{index}]" if isinstance(node.value, list) else path
+            item_path = f"{path}[{index}]" if isinstance(node.value, list) else path
             if isinstance(item.value, str):
                 files.append(Node({"path": item, "required": Node(True, item.pos)}, item.pos))
             elif isinstance(item.value, dict):
-                files.append(long.read(item, place, report))
+                files.append(long.read(item, item_path, report))
             else:
-                wrong_type("a string or a mapping", item, place, report)
+                wrong_type("a string or a mapping", item, item_path, report)
         return Node(files, node.pos, None, node.tag)
 
     return Custom("a string or a list", read, ListOf(file))

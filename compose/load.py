@@ -122,12 +122,12 @@ def list_variables(
 def _gc_disabled() -> Generator[None, None, None]:
     """Disable garbage collection during the block. Trees have no cycles, and a large file creates a million long-lived
     objects; scanning them repeatedly would take as long as the loading itself."""
-    was = gc.isenabled()
+    was_enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        if was:
+        if was_enabled:
             gc.enable()
 
 
@@ -135,7 +135,7 @@ def _bad_name(name: str) -> str:
     return f'project name "{name}" must consist of a-z, 0-9, "-" and "_" and start with a letter or digit'
 
 
-def _beneath(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
+def _with_fallbacks(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
     """Return the service with `entries` added to its mapping `key`, such as `environment`.
 
     The service's own entries take precedence.
@@ -169,7 +169,7 @@ class _Loader:
     ) -> None:
         self._report = Report()
         self._passes = passes
-        self._spelled_out = normalize if passes.defaults else named_only
+        self._normalize = normalize if passes.defaults else named_only
         self._disk = disk
         self._budget = Budget()
         self._stdin = stdin
@@ -192,9 +192,9 @@ class _Loader:
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
             root = self._environment_files(root)
-        root = self._spelled_out(root, name, self._environment)
-        off = mapping(
-            self._spelled_out(Node({"services": Node(disabled)}), name, self._environment).get("services")
+        root = self._normalize(root, name, self._environment)
+        disabled_node = mapping(
+            self._normalize(Node({"services": Node(disabled)}), name, self._environment).get("services")
         )
         if not mapping(root.get("services")) and not disabled:
             self._report.warn('there are no services: "services" is missing or empty', "", root.pos)
@@ -202,20 +202,20 @@ class _Loader:
             check(root, self._report, disabled)
         if use is not None and 0 < self._report.passed_over == len(self._report.problems):
             try:
-                use(self._project(root, off, name))
+                use(self._project(root, disabled_node, name))
             except ComposeErrors as more:
                 self._report.problems += more.problems
         self._report.check()
         if strict and self._report.warnings:
             raise ComposeErrors(self._report.warnings)
-        return self._project(root, off, name)
+        return self._project(root, disabled_node, name)
 
     def template(self, name: str | None, profiles: Sequence[str]) -> dict[str, object]:
         self._report.templates = True
         root, name = self._merged(name)
         root, _ = self._profiles(root, profiles)
         self._report.check()
-        return canonical_form(self._spelled_out(root, name, {}), escape=False, keep_env_files=True)
+        return canonical_form(self._normalize(root, name, {}), escape=False, keep_env_files=True)
 
     def variables(self, name: str | None) -> tuple[Variable, ...]:
         self._report.templates = True
@@ -228,14 +228,14 @@ class _Loader:
         name = self._name(name, [document for _, found in sources for document in found])
         self._environment["COMPOSE_PROJECT_NAME"] = name
         layer = _Layer(self._directory, self._environment, own=True)
-        root = self._one_of(self._file(each, layer, [path]) for path, found in sources for each in found)
+        root = self._merge_all(self._file(each, layer, [path]) for path, found in sources for each in found)
         if root is None:
-            place = Position(Source(shown_path(str(Path(self._files[0]).absolute()))))
-            raise refusal("the file is empty: it must define services", place)
-        here = self._directory if self._passes.paths else "."
-        return default_contexts(drop_repeats(settle(root)), here), name
+            position = Position(Source(shown_path(str(Path(self._files[0]).absolute()))))
+            raise refusal("the file is empty: it must define services", position)
+        base_directory = self._directory if self._passes.paths else "."
+        return default_contexts(drop_repeats(settle(root)), base_directory), name
 
-    def _one_of(self, trees: Iterable[Node]) -> Node | None:
+    def _merge_all(self, trees: Iterable[Node]) -> Node | None:
         """Merge the parsed files in order, with later ones overriding earlier ones.
 
         Returns None if the list is empty.
@@ -245,7 +245,7 @@ class _Loader:
             root = tree if root is None else merge_files(root, tree, self._report)
         return root
 
-    def _found(self, path: str) -> str:
+    def _locate(self, path: str) -> str:
         """Return the file system location of a path from a Compose file, which may be relative to the
         project's directory.
         """
@@ -328,10 +328,10 @@ class _Loader:
     ) -> Node | None:
         """Return a service merged over everything that it extends, or None after a reported error. Each service is
         resolved only once."""
-        _, made = self._flat.setdefault(id(services), (services, {}))
-        if name not in made:
-            made[name] = self._extend(services, name, layer, trail)
-        return made[name]
+        _, resolved = self._flat.setdefault(id(services), (services, {}))
+        if name not in resolved:
+            resolved[name] = self._extend(services, name, layer, trail)
+        return resolved[name]
 
     def _extend(self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]]) -> Node | None:
         service = mapping(services)[name]
@@ -339,35 +339,37 @@ class _Loader:
         if extends is None or target is None:
             return service
         file = extends.get("file")
-        place = f"{child_path('services', name)}.extends"
+        key_path = f"{child_path('services', name)}.extends"
         path, siblings, inner = trail[-1][0], services, layer
         if file is not None and file.text():
             path = file.text()
             if is_remote(path):
                 self._report.error(
-                    f'"{path}" is remote: download it and refer to the local copy', place, file.pos
+                    f'"{path}" is remote: download it and refer to the local copy', key_path, file.pos
                 )
                 return None
-            path = self._found(path)
+            path = self._locate(path)
             inner = _Layer(str(Path(path).parent), layer.environment)
-            found = self._extended_file(path, inner, file, place)
+            found = self._extended_file(path, inner, file, key_path)
             if found is None:
                 return None
             siblings = found.get("services") or Node({})
         step = (path, target.text())
         if step in trail:
-            chain = " -> ".join(f"{what} ({shown_path(where)})" for where, what in [*trail, step])
-            self._report.error(f"services extend each other: {chain}", place, extends.pos)
+            chain = " -> ".join(
+                f"{service_name} ({shown_path(where)})" for where, service_name in [*trail, step]
+            )
+            self._report.error(f"services extend each other: {chain}", key_path, extends.pos)
             return None
         if target.text() not in mapping(siblings):
             where = f" in {shown_path(path)}" if file is not None else ""
             self._report.error(
-                f'service "{target.text()}" to extend is not defined{where}', place, target.pos
+                f'service "{target.text()}" to extend is not defined{where}', key_path, target.pos
             )
             return None
         if len(trail) >= 100:
             self._report.error(
-                'the chain of "extends" is longer than 100 services: shorten it', place, extends.pos
+                'the chain of "extends" is longer than 100 services: shorten it', key_path, extends.pos
             )
             return None
         base = self._extended_service(siblings, target.text(), inner, [*trail, step])
@@ -375,7 +377,7 @@ class _Loader:
             return None
         return merge_service(base, service, child_path("services", name), self._report).without("extends")
 
-    def _extended_file(self, path: str, layer: _Layer, asked: Node, place: str) -> Node | None:
+    def _extended_file(self, path: str, layer: _Layer, reference: Node, key_path: str) -> Node | None:
         """Load the file that `extends.file` names, and return its validated tree.
 
         Each file is read only once.
@@ -383,30 +385,32 @@ class _Loader:
         key = (path, id(layer.environment))
         if key in self._extended:
             return self._extended[key]
-        found = self._read_more(path, asked, place)
+        found = self._read_referenced(path, reference, key_path)
         if found is None:
             return None
-        root = self._one_of(self._expand(document, layer) for document in found)
+        root = self._merge_all(self._expand(document, layer) for document in found)
         if root is None:
-            self._report.error(f"{shown_path(path)} is empty", place, asked.pos)
+            self._report.error(f"{shown_path(path)} is empty", key_path, reference.pos)
             return None
         self._extended[key] = root
         return root
 
-    def _read_more(self, path: str, asked: Node, place: str) -> list[Node] | None:
+    def _read_referenced(self, path: str, reference: Node, key_path: str) -> list[Node] | None:
         """Read the documents of a file that another file refers to. Returns None after a reported error."""
         if len(self._read) >= MAX_FILES:
             self._report.error(
                 f"the project has more than {MAX_FILES} files, counting included and extended ones",
-                place,
-                asked.pos,
+                key_path,
+                reference.pos,
             )
             return None
         try:
-            found = documents(read_file(path, asked.pos, self._disk), self._budget)
+            found = documents(read_file(path, reference.pos, self._disk), self._budget)
         except ComposeErrors as error:
             for problem in error.problems:
-                self._report.error(problem.message, problem.path or place, problem.position, problem.related)
+                self._report.error(
+                    problem.message, problem.path or key_path, problem.position, problem.related
+                )
             return None
         self._read.append(path)
         return self._collect(found)
@@ -450,7 +454,7 @@ class _Loader:
                 chain = " -> ".join(shown_path(step) for step in [*trail, file])
                 self._report.error(f"files include each other: {chain}", path, node.pos)
                 return None
-            for document in self._read_more(file, node, path) or []:
+            for document in self._read_referenced(file, node, path) or []:
                 tree = self._file(document, inner, [*trail, file])
                 root = tree if root is None else merge_files(root, tree, self._report)
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
@@ -484,9 +488,9 @@ class _Loader:
         for kind, node in mapping(included).items():
             if kind == "name" or kind.startswith("x-"):
                 continue
-            mine = value.get(kind)
-            entries = dict(mapping(mine))
-            keys = dict((mine.keys if mine is not None else None) or {})
+            own = value.get(kind)
+            entries = dict(mapping(own))
+            keys = dict((own.keys if own is not None else None) or {})
             for name, child in mapping(node).items():
                 known = entries.get(name)
                 if known is not None and plain(settle(known)) != plain(settle(child)):
@@ -499,7 +503,7 @@ class _Loader:
                     continue
                 entries[name] = child
                 keys[name] = node.key_position(name)
-            value[kind] = Node(entries, (mine or node).pos, keys)
+            value[kind] = Node(entries, (own or node).pos, keys)
         return root.replaced(value)
 
     # ---------------------------------------------------------------- environment files, profiles
@@ -512,9 +516,9 @@ class _Loader:
         for name, service in mapping(services).items():
             path = child_path("services", name)
             if "env_file" in mapping(service):
-                service = _beneath(service, "environment", self._env_files(service, path))
+                service = _with_fallbacks(service, "environment", self._env_files(service, path))
             if "label_file" in mapping(service):
-                service = _beneath(service, "labels", self._label_files(service, path))
+                service = _with_fallbacks(service, "labels", self._label_files(service, path))
             done[name] = service
         return root.having({"services": services.replaced(done)})
 
@@ -522,8 +526,8 @@ class _Loader:
         def lookup(name: str) -> str | None:
             if name in self._environment:
                 return self._environment[name]
-            mine = below(service, "environment", name)
-            return mine.value if mine is not None and isinstance(mine.value, str) else None
+            own = below(service, "environment", name)
+            return own.value if own is not None and isinstance(own.value, str) else None
 
         found: dict[str, Node] = {}
         values: dict[str, str] = {}
@@ -531,7 +535,7 @@ class _Loader:
             file, required, form = entry.get("path"), entry.get("required"), entry.get("format")
             if file is None:
                 continue
-            name = self._found(file.text())
+            name = self._locate(file.text())
             if required is not None and required.value is False and not self._disk.has(name):
                 continue
             with self._reported(f"{path}.env_file[{index}]", file):
@@ -546,7 +550,7 @@ class _Loader:
         known: dict[str, str] = {}
         for index, file in enumerate(sequence(service.get("label_file"))):
             with self._reported(f"{path}.label_file[{index}]", file):
-                values = dotenv.parse(read_env_file(self._found(file.text()), None, self._disk), known.get)
+                values = dotenv.parse(read_env_file(self._locate(file.text()), None, self._disk), known.get)
                 known |= values
                 found |= {name: Node(value, file.pos) for name, value in values.items()}
         return found
@@ -620,7 +624,7 @@ class _Loader:
             return Content(value.encode(errors="surrogateescape"))
         if file is not None:
             try:
-                return Content(read_bytes(self._found(file.text()), file.pos, disk=self._disk))
+                return Content(read_bytes(self._locate(file.text()), file.pos, disk=self._disk))
             except ComposeErrors as error:
                 return Content(missing=error.problems[0].message)
         return Content()

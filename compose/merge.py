@@ -181,8 +181,8 @@ class _Merger:
 
     @staticmethod
     def _drivers_differ(base: Node, over: Node) -> bool:
-        mine, theirs = base.get("driver"), over.get("driver")
-        return mine is not None and theirs is not None and mine.value != theirs.value
+        base_driver, over_driver = base.get("driver"), over.get("driver")
+        return base_driver is not None and over_driver is not None and base_driver.value != over_driver.value
 
     def _mappings(self, base: Node, over: Node, rules: Rules[Merge] | None, path: str) -> Node:
         entries = dict(mapping(base))
@@ -219,9 +219,9 @@ def settle(node: Node) -> Node:
 def drop_repeats(root: Node) -> Node:
     """Deduplicate keyed lists within a single file too: of two entries with the same key, the last wins."""
     for pattern, key in _KEYED.items():
-        root = changed(root, pattern, partial(_each_once, key=key))
+        root = changed(root, pattern, partial(_deduplicated, key=key))
     return root
 
 
-def _each_once(node: Node, key: Key) -> Node:
+def _deduplicated(node: Node, key: Key) -> Node:
     return node.replaced(without_repeats(node.value, key)) if isinstance(node.value, list) else node

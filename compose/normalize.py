@@ -27,7 +27,7 @@ def named_only(root: Node, name: str, environment: Mapping[str, str]) -> Node:
     from the environment, and `scale` copied to `deploy.replicas`."""
     root = changed(root, "services.*.environment", lambda node: _resolved(node, environment))
     root = changed(root, "services.*.depends_on.*", lambda node: _with_default(node, "required", True))
-    root = changed(root, "services.*", _with_whole_deploy)
+    root = changed(root, "services.*", _with_complete_deploy)
     for kind in _KINDS:
         root = changed(root, f"{kind}.*", lambda node: node.having({}))
     root = changed(root, "networks.*", lambda node: _with_default(node, "ipam", {}))
@@ -83,7 +83,7 @@ def _service(node: Node) -> Node:
     return node.replaced(value)
 
 
-def _with_whole_deploy(service: Node) -> Node:
+def _with_complete_deploy(service: Node) -> Node:
     """Complete the service's `deploy` with its default sections and the replica count from `scale`."""
     deploy, scale = service.get("deploy"), service.get("scale")
     if deploy is None:
@@ -139,7 +139,7 @@ def implied_dependencies(service: Mapping[str, Node]) -> dict[str, tuple[str, Po
     for source in sequence(service.get("volumes_from")):
         if not source.text().startswith("container:"):
             found.setdefault(source.text().split(":")[0], ("volumes_from", source.pos))
-    return {name: what for name, what in found.items() if name}
+    return {name: attribute for name, attribute in found.items() if name}
 
 
 def _dependencies(service: Mapping[str, Node]) -> Node | None:

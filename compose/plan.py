@@ -154,13 +154,13 @@ def plan_stack(
     known = versions or {}
     changes: dict[Key, Change] = {}
     for kind in KINDS:
-        have = {object_.spec.name: object_ for object_ in _objects(current, kind)}
+        existing = {object_.spec.name: object_ for object_ in _objects(current, kind)}
         for spec in _specs(desired, kind):
             if (version := known.get((kind, spec.name))) is not None:
                 changes[kind, spec.name] = _version_change(kind, spec, version, _objects(current, kind))
             else:
-                meant = _renamed(spec, known) if isinstance(spec, ServiceSpec) else spec
-                changes[kind, spec.name] = _change(kind, meant, have.get(spec.name), names)
+                resolved = _renamed(spec, known) if isinstance(spec, ServiceSpec) else spec
+                changes[kind, spec.name] = _change(kind, resolved, existing.get(spec.name), names)
     waves = [tuple(changes[key] for key in wave if key in changes) for wave in order]
     waves += _removals(desired, current, changes) if prune else []
     kept = [wave for wave in waves if wave]
@@ -196,11 +196,11 @@ def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
     """Extract the secret and config versions from the managers' dry-run response, which lists them in the request's
     order."""
     found: dict[Key, Version] = {}
-    asked: tuple[tuple[Kind, Sequence[SecretSpec | ConfigSpec]], ...] = (
+    requested: tuple[tuple[Kind, Sequence[SecretSpec | ConfigSpec]], ...] = (
         ("secret", request.secrets),
         ("config", request.configs),
     )
-    for kind, specs in asked:
+    for kind, specs in requested:
         actions = [action for action in answer.actions if action.kind == kind and action.action != "remove"]
         for spec, action in zip(specs, actions, strict=True):
             found[kind, spec.name] = Version(name=action.name, id=action.id)
@@ -222,12 +222,16 @@ def dependency_graph(desired: StackSpecs) -> nx.DiGraph[Key]:
     for kind in KINDS:
         graph.add_nodes_from((kind, spec.name) for spec in _specs(desired, kind))
     for service in desired.services:
-        me: Key = ("service", service.name)
-        graph.add_edges_from((me, target) for target in _needs(service) if target in graph and target != me)
+        service_key: Key = ("service", service.name)
+        graph.add_edges_from(
+            (service_key, target)
+            for target in _dependencies(service)
+            if target in graph and target != service_key
+        )
     return graph
 
 
-def _needs(service: ServiceSpec) -> list[Key]:
+def _dependencies(service: ServiceSpec) -> list[Key]:
     container = service.task.container
     used: tuple[tuple[Kind, list[str]], ...] = (
         ("network", [attachment.target for attachment in service.task.networks]),
@@ -341,19 +345,25 @@ def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
     )
 
 
-def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str]) -> Change:
-    if have is None:
+def _change(kind: Kind, spec: Spec, existing: Object | None, names: Mapping[str, str]) -> Change:
+    if existing is None:
         return Change(action="create", kind=kind, name=spec.name, spec=spec)
-    if isinstance(spec, ServiceSpec) and isinstance(have, Service):
-        return _service_change(spec, have, names)
+    if isinstance(spec, ServiceSpec) and isinstance(existing, Service):
+        return _service_change(spec, existing, names)
     unknown: tuple[str, ...] = ()
-    old: Spec = have.spec
+    old: Spec = existing.spec
     if isinstance(old, SecretSpec) and isinstance(spec, SecretSpec) and not old.data and spec.data:
         unknown = ("data",)
         old = replace(old, data=spec.data)
     fields = diff(old, spec)
     base = Change(
-        action="unchanged", kind=kind, name=spec.name, id=have.id, fields=fields, spec=spec, unknown=unknown
+        action="unchanged",
+        kind=kind,
+        name=spec.name,
+        id=existing.id,
+        fields=fields,
+        spec=spec,
+        unknown=unknown,
     )
     if not fields:
         return base
@@ -379,8 +389,8 @@ def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str
     return replace(base, action="replace", reason=reason)
 
 
-def _service_change(spec: ServiceSpec, have: Service, names: Mapping[str, str]) -> Change:
-    old, new = _comparable(have.spec, names), _comparable(spec, names)
+def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, str]) -> Change:
+    old, new = _comparable(existing.spec, names), _comparable(spec, names)
     if _same_image(old.task.container.image, new.task.container.image):
         old = with_container(old, image=new.task.container.image)
     new = replace(new, task=replace(new.task, force_update=old.task.force_update))
@@ -392,11 +402,11 @@ def _service_change(spec: ServiceSpec, have: Service, names: Mapping[str, str]) 
         action="update" if fields else "unchanged",
         kind="service",
         name=spec.name,
-        id=have.id,
+        id=existing.id,
         fields=fields,
         spec=spec,
     )
-    if have.spec.mode.kind != spec.mode.kind:
+    if existing.spec.mode.kind != spec.mode.kind:
         return replace(base, action="replace", reason="the mode of a service cannot be changed")
     return base
 
@@ -436,9 +446,9 @@ def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         return _diff_entries(dict(old), dict(new), path)  # pyright: ignore[reportUnknownArgumentType]
     if isinstance(old, tuple) and isinstance(new, tuple):
-        mine, theirs = _keyed(old, path), _keyed(new, path)  # pyright: ignore[reportUnknownArgumentType]
-        if mine is not None and theirs is not None:
-            return _diff_entries(mine, theirs, path)
+        old_items, new_items = _keyed(old, path), _keyed(new, path)  # pyright: ignore[reportUnknownArgumentType]
+        if old_items is not None and new_items is not None:
+            return _diff_entries(old_items, new_items, path)
     return (_field_change(path, old, new),)
 
 
@@ -574,8 +584,8 @@ def render_graph(plan: StackPlan) -> str:
     with its dependencies.
     """
     needs: dict[str, list[str]] = {}
-    for what, needed in plan.edges:
-        needs.setdefault(what, []).append(needed)
+    for dependent, needed in plan.edges:
+        needs.setdefault(dependent, []).append(needed)
     lines: list[str] = []
     for number, wave in enumerate(plan.waves, 1):
         lines.append(f"wave {number}")

@@ -91,13 +91,13 @@ class Project:
 
         value = self.canonical(escape=False)["services"]
         assert isinstance(value, dict)
-        mine: dict[str, object] = dict(value[service])  # pyright: ignore[reportUnknownArgumentType]
+        config: dict[str, object] = dict(value[service])  # pyright: ignore[reportUnknownArgumentType]
         for key in ("depends_on", "scale", "profiles", "pull_policy", "build"):
-            mine.pop(key, None)
-        deploy = mine.get("deploy")
+            config.pop(key, None)
+        deploy = config.get("deploy")
         if isinstance(deploy, dict):
-            mine["deploy"] = {key: part for key, part in deploy.items() if key != "replicas"}  # pyright: ignore[reportUnknownVariableType]
-        text = json.dumps(mine, sort_keys=True, separators=(",", ":"))
+            config["deploy"] = {key: part for key, part in deploy.items() if key != "replicas"}  # pyright: ignore[reportUnknownVariableType]
+        text = json.dumps(config, sort_keys=True, separators=(",", ":"))
         return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -138,11 +138,11 @@ def _entry_for_yaml(entry: object, kind: str) -> object:
     if not isinstance(entry, dict):
         return entry
     fields: dict[str, object] = entry  # pyright: ignore[reportUnknownVariableType]  # keys are strings here
-    silent = _JSON_ONLY[kind]
+    json_only = _JSON_ONLY[kind]
     return {
         key: _entry_for_yaml(part, "deploy") if key == "deploy" else part
         for key, part in fields.items()
-        if key not in silent or part != silent[key]
+        if key not in json_only or part != json_only[key]
     }
 
 
@@ -227,7 +227,7 @@ class _Printer:
             for key, child in value.items():
                 outside = extension or key.startswith("x-")
                 kept = outside or within in _OWN_KEYS
-                if kept or not (_left_out(key, child.value) or _no_pause(within, key, child.value)):
+                if kept or not (_left_out(key, child.value) or _is_zero_pause(within, key, child.value)):
                     entries[key] = self._plain(child, outside, key)
             return entries
         if isinstance(value, list):
@@ -277,7 +277,7 @@ def _left_out(key: str, value: object) -> bool:
     return value == {} and key in _COLLECTIONS
 
 
-def _no_pause(within: str, key: str, value: object) -> bool:
+def _is_zero_pause(within: str, key: str, value: object) -> bool:
     """Return whether the value is a zero `delay` or `monitor` of an update or rollback, which is omitted.
 
     Docker Compose prints zero durations only for health checks and restart policies.

@@ -100,8 +100,8 @@ def _yaml_problem(source: Source, error: yaml.MarkedYAMLError) -> Problem:
     if "\t" in indent or (problem.startswith("found character that cannot start") and "\t" in text):
         message = "tabs cannot indent YAML: use spaces"
         column = text.index("\t") + 1
-    elif odd := _odd_space(source, line):
-        return odd
+    elif special := _special_space(source, line):
+        return special
     elif problem.startswith("found character that cannot start"):
         found = text[column - 1 : column]
         message = f'invalid YAML: a value that begins with {found} must be quoted: "{found}..."'
@@ -115,21 +115,21 @@ def _yaml_problem(source: Source, error: yaml.MarkedYAMLError) -> Problem:
     return Problem(message, "", Position(source, line, column))
 
 
-_ODD_SPACES = re.compile("[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]")
+_SPECIAL_SPACES = re.compile("[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]")
 
 
-def _odd_space(source: Source, line: int) -> Problem | None:
+def _special_space(source: Source, line: int) -> Problem | None:
     """Return an error if the line of a YAML error, or the line above it, contains a Unicode space that looks
     like a normal space.
     """
     for number in (line, line - 1):
-        odd = _ODD_SPACES.search(source.line(number))
-        if odd is not None:
-            code = f"U+{ord(odd.group()):04X}"
+        special = _SPECIAL_SPACES.search(source.line(number))
+        if special is not None:
+            code = f"U+{ord(special.group()):04X}"
             message = (
                 f"invalid YAML: found a special space character ({code}): replace it with a normal space"
             )
-            return Problem(message, "", Position(source, number, odd.start() + 1))
+            return Problem(message, "", Position(source, number, special.start() + 1))
     return None
 
 
@@ -367,19 +367,19 @@ class _Reader:
 
     def _set_key(self, top: _Open, key: str, position: Position) -> None:
         if key in top.keys:
-            raise self._twice(key, position, top.keys[key])
+            raise self._duplicate_key(key, position, top.keys[key])
         top.keys[key] = position
         top.key = key
 
     def _set_merge(self, top: _Open, position: Position) -> None:
         if top.merge_at is not None:
-            raise self._twice("<<", position, top.merge_at)
+            raise self._duplicate_key("<<", position, top.merge_at)
         top.merge_at = position
         top.key = "<<"
         top.merging = True
 
     @staticmethod
-    def _twice(key: str, position: Position, first: Position) -> ComposeErrors:
+    def _duplicate_key(key: str, position: Position, first: Position) -> ComposeErrors:
         message = f'key "{key}" is set twice in one mapping'
         return ComposeErrors([Problem(message, "", position, (("first", first),))])
 

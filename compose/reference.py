@@ -28,9 +28,9 @@ def _below(shape: Shape[Any], path: str, trail: tuple[Shape[Any], ...]) -> Itera
     trail = (*trail, shape)
     if isinstance(shape, Obj):
         for key, child in shape.fields.items():
-            place = f"{path}.{key}" if path else key
-            yield place, child
-            yield from _below(child, place, trail)
+            item_path = f"{path}.{key}" if path else key
+            yield item_path, child
+            yield from _below(child, item_path, trail)
     elif isinstance(shape, (ListOf, MapOf)):
         yield from _below(shape.inner, f"{path}.*", trail)
     elif isinstance(shape, (ShortOrObj, Custom, NumberOrObj)) and shape.inner is not None:
@@ -49,7 +49,7 @@ def table() -> str:
         elif support is not None:
             kind = "" if support.kind == "differs" else f"**{support.kind}**: "
             rows.append(f"| `{path}` | {kind}{support.text} |")
-        elif not _idle_above(path):
+        elif not _parent_unsupported(path):
             plain += 1
     introduction = (
         f"{plain} attributes of the Compose Specification work as specified. The following work differently "
@@ -58,7 +58,7 @@ def table() -> str:
     return "\n".join([introduction, "", *rows])
 
 
-def _idle_above(path: str) -> bool:
+def _parent_unsupported(path: str) -> bool:
     """Return whether a parent attribute is unsupported, which makes this one unsupported too."""
     steps = path.split(".")
     above = (SUPPORT.get(".".join(steps[:count])) for count in range(1, len(steps)))

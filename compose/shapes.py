@@ -110,7 +110,7 @@ class Text(Shape[str]):
 
     def __init__(self, pattern: str = "", what: str = "", nullable: bool = False, empty: bool = True) -> None:
         self._pattern = re.compile(pattern) if pattern else None
-        self._what = what
+        self._description = what
         self._nullable = nullable
         self._empty = empty
 
@@ -118,7 +118,7 @@ class Text(Shape[str]):
         value = node.value
         if isinstance(value, str):
             if self._pattern is not None and not self._pattern.search(value):
-                return wrong_value(f'"{shown(value)}" is not {self._what}', node, path, report)
+                return wrong_value(f'"{shown(value)}" is not {self._description}', node, path, report)
             if not value and not self._empty:
                 return wrong_value("must not be empty", node, path, report)
             return node
@@ -184,12 +184,12 @@ class Bool(Shape[bool]):
         if isinstance(value, str) and (not self._strict or node.via):
             word = value.lower()
             if word in _TRUE or word in _FALSE:
-                meant = word in _TRUE
+                parsed = word in _TRUE
                 if word in ("y", "yes", "on", "n", "no", "off") and not node.via:
                     report.warn(
-                        f'"{value}" is a string in YAML 1.2: write {str(meant).lower()}', path, node.pos
+                        f'"{value}" is a string in YAML 1.2: write {str(parsed).lower()}', path, node.pos
                     )
-                return node.replaced(meant)
+                return node.replaced(parsed)
             return wrong_value(f'"{shown(value)}" is not true or false', node, path, report)
         return wrong_type(self.expected, node, path, report)
 
@@ -397,7 +397,7 @@ class MapOf(Shape[dict[str, A]]):
     def __init__(self, item: Shape[A], key: str = "", what: str = "a name", extensions: bool = False) -> None:
         self.inner = item
         self._key = re.compile(key) if key else None
-        self._what = what
+        self._description = what
         self._extensions = extensions
 
     def read(self, node: Node, path: str, report: Report) -> Node:
@@ -406,14 +406,14 @@ class MapOf(Shape[dict[str, A]]):
             return wrong_type(self.expected, node, path, report)
         entries: dict[str, Node] = {}
         for key, child in value.items():
-            place = child_path(path, key)
+            item_path = child_path(path, key)
             if self._extensions and key.startswith("x-"):
                 entries[key] = child
                 continue
             if self._key is not None and not self._key.fullmatch(key):
-                report.error(f'"{shown(key)}" is not {self._what}', path, node.key_position(key))
+                report.error(f'"{shown(key)}" is not {self._description}', path, node.key_position(key))
                 continue
-            entries[key] = child if child.tag == "!reset" else self.inner.read(child, place, report)
+            entries[key] = child if child.tag == "!reset" else self.inner.read(child, item_path, report)
         return node.replaced(entries)
 
 
@@ -530,17 +530,17 @@ class MapOrList(Shape[dict[str, A]]):
         keys = {}
         for index, item in enumerate(value):
             text = item.value
-            place = f"{path}[{index}]"
+            item_path = f"{path}[{index}]"
             if not isinstance(text, str):
-                wrong_type("a string", item, place, report, in_quotes(item))
+                wrong_type("a string", item, item_path, report, in_quotes(item))
                 continue
             name, equals, rest = text.partition(self._separator)
             if not name:
-                report.error(f'"{shown(text)}" has no name before "{self._separator}"', place, item.pos)
+                report.error(f'"{shown(text)}" has no name before "{self._separator}"', item_path, item.pos)
                 continue
             if self._variables and name[-1:].isspace():
                 message = f'"{shown(name)}" ends with a space: write {shown(name.rstrip())}=value'
-                wrong_value(message, item, place, report)
+                wrong_value(message, item, item_path, report)
             entries[name] = item.replaced(rest if equals else self.bare)
             keys[name] = item.pos
         return Node(entries, node.pos, keys, node.tag)

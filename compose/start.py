@@ -65,10 +65,10 @@ class Disk:
             while len(data) < most:
                 if not poll.poll(PIPE_PATIENCE * 1000):
                     raise OSError(errno.ETIMEDOUT, "timed out waiting for data from this pipe")
-                piece = os.read(descriptor, min(most - len(data), 1 << 20))
-                if not piece:
+                chunk = os.read(descriptor, min(most - len(data), 1 << 20))
+                if not chunk:
                     break
-                data += piece
+                data += chunk
             return bytes(data)
 
     def has(self, path: str) -> bool:
@@ -150,10 +150,12 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
     if named:
         separator = environ.get("COMPOSE_PATH_SEPARATOR") or os.pathsep
         return tuple(start / part if part != "-" else Path("-") for part in named.split(separator) if part)
-    for place in (start, *start.parents):
-        main = next((place / name for name in DEFAULT_FILES if (place / name).is_file()), None)
+    for candidate in (start, *start.parents):
+        main = next((candidate / name for name in DEFAULT_FILES if (candidate / name).is_file()), None)
         if main is not None:
-            override = next((place / name for name in OVERRIDE_FILES if (place / name).is_file()), None)
+            override = next(
+                (candidate / name for name in OVERRIDE_FILES if (candidate / name).is_file()), None
+            )
             return (main,) if override is None else (main, override)
     raise refusal(
         f"no Compose file in {start} or its parents: specify one (-f, or -c for a stack), or create "

@@ -146,11 +146,11 @@ def _walk(node: Node, rules: Rules[Support], path: str) -> Iterator[tuple[str, N
             below = rules.at(key)
             if below is None:
                 continue
-            place = f"{path}.{key}" if path else key
+            item_path = f"{path}.{key}" if path else key
             if below.rule is not None and below.rule.kind != "differs" and _has_value(child):
-                yield place, node, child, below.rule
+                yield item_path, node, child, below.rule
             if below.children:
-                yield from _walk(child, below, place)
+                yield from _walk(child, below, item_path)
     elif isinstance(value, list) and (below := rules.at("*")) is not None:
         for index, child in enumerate(value):
             yield from _walk(child, below, f"{path}[{index}]")

@@ -21,12 +21,12 @@ class Typed(Mapping[str, P]):
         self._nodes = mapping(node)
         self._part = part
         self._kind = kind
-        self._made: dict[str, P] = {}
+        self._cache: dict[str, P] = {}
 
     def __getitem__(self, name: str) -> P:
-        if name not in self._made:
-            self._made[name] = self._value(name, self._nodes[name])
-        return self._made[name]
+        if name not in self._cache:
+            self._cache[name] = self._value(name, self._nodes[name])
+        return self._cache[name]
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._nodes)

@@ -1,4 +1,4 @@
-"""Decides which nodes run a proxy for the cluster's domains. Pure."""
+"""Decides which nodes run a proxy for the cluster's domains. Does no I/O."""
 
 from __future__ import annotations
 

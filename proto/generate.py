@@ -1,9 +1,9 @@
-"""Keeps the protobuf contract in step with the dataclasses, and compiles it.
+"""Generates the .proto files from the dataclasses, and compiles them.
 
     python proto/generate.py           write proto/pyswarm/v1/*.proto, compile every .proto
     python proto/generate.py --check   exit 1 if anything would change
 
-A field keeps its number for ever: numbers are read back from the file that is there, a new field takes the
+A field's number never changes: numbers are read back from the existing file, a new field takes the
 next free one, and a removed field's number and name are reserved. Rules of the mapping are in
 pyswarm/transport/wire.py.
 """
@@ -44,33 +44,33 @@ FILES = {
     ),
 }
 HEADER = """// {title}
-// Kept in step with {modules} by proto/generate.py, which never changes a number.
+// Generated from {modules} by proto/generate.py, which never changes a field number.
 syntax = "proto3";
 
 package pyswarm.v1;
 """
 SOURCES = {"objects": "pyswarm.specs and pyswarm.objects", "api": "pyswarm.api"}
 TITLES = {
-    "objects": "Specs and objects: what users want and what the cluster knows, on the wire and in the store.",
-    "api": "Messages and services between command line, managers and agents.",
+    "objects": "Specs and objects: the desired and the observed state, as sent over gRPC and stored in etcd.",
+    "api": "Messages and services between clients, managers and agents.",
 }
 
 
 def classes(modules: tuple[object, ...]) -> list[type]:
-    """The dataclasses and enums of the modules, in the order they are written."""
+    """Return the modules' dataclasses and enums, in definition order."""
     found: list[type] = []
     for module in modules:
         members = inspect.getmembers(module, inspect.isclass)
-        mine = [c for _, c in members if c.__module__ == module.__name__]  # type: ignore[attr-defined]
-        mine = [c for c in mine if dataclasses.is_dataclass(c) or issubclass(c, enum.IntEnum)]
+        own = [c for _, c in members if c.__module__ == module.__name__]  # type: ignore[attr-defined]
+        own = [c for c in own if dataclasses.is_dataclass(c) or issubclass(c, enum.IntEnum)]
         tree = ast.parse(inspect.getsource(module))  # type: ignore[arg-type]
         lines = {node.name: node.lineno for node in tree.body if isinstance(node, ast.ClassDef)}
-        found.extend(sorted(mine, key=lambda c: lines[c.__name__]))
+        found.extend(sorted(own, key=lambda c: lines[c.__name__]))
     return found
 
 
 def known_numbers(text: str) -> dict[str, dict[str, int]]:
-    """message -> field -> number, with reserved ones under their old names, from an existing file."""
+    """Return an existing file's field numbers by message and field name, including reserved ones."""
     numbers: dict[str, dict[str, int]] = {}
     for match in re.finditer(r"^message (\w+) \{\n(.*?)^\}", text, re.S | re.M):
         fields = numbers.setdefault(match[1], {})
@@ -88,6 +88,14 @@ def render_enum(cls: type[enum.IntEnum]) -> str:
     return f"enum {cls.__name__} {{\n{rows}}}\n"
 
 
+def render_comment(cls: type) -> str:
+    """Return the first paragraph of the class's docstring as a comment; "" if it has no docstring of its own."""
+    summary = inspect.cleandoc(cls.__doc__ or "").partition("\n\n")[0]
+    if summary.startswith(cls.__name__ + "("):  # the signature that `dataclasses` generates
+        return ""
+    return "".join(f"// {line}\n" for line in summary.splitlines())
+
+
 def render_message(cls: type, old: dict[str, int]) -> str:
     rows: list[str] = []
     last = max(old.values(), default=0)
@@ -101,9 +109,7 @@ def render_message(cls: type, old: dict[str, int]) -> str:
     for name, number in old.items():
         if name not in names:
             rows.append(f"  reserved {number}; // {name}\n")
-    doc = (cls.__doc__ or "").strip().splitlines()
-    comment = "" if not doc or doc[0].startswith(cls.__name__ + "(") else f"// {doc[0]}\n"
-    return f"{comment}message {cls.__name__} {{\n{''.join(rows)}}}\n"
+    return f"{render_comment(cls)}message {cls.__name__} {{\n{''.join(rows)}}}\n"
 
 
 def render_services() -> str:

@@ -146,7 +146,7 @@ def unbox(answer: ObjectBox) -> Object:
     )
 
 
-def _connected(target: str, tls: TLS | None, timeout: float) -> Stub:
+def _connect(target: str, tls: TLS | None, timeout: float) -> Stub:
     from pyswarm.transport.rpc import Stub, channel
 
     return Stub(channel(target, tls=tls), timeout)
@@ -165,7 +165,7 @@ class Client:
     ) -> None:
         """If `stub` is given, it carries the calls instead of a new channel."""
         # `LocalStub` supports only unary calls; a caller that passes one must not open streams.
-        self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
+        self._stub = cast("Stub", stub) if stub is not None else _connect(target, tls, timeout)
         self.target = target
         self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
@@ -175,17 +175,17 @@ class Client:
         user cannot access it. With `at_once`, unary calls are made synchronously, without an event loop (see
         `sync_grpc`)."""
         try:
-            there = socket.exists()
+            exists = socket.exists()
         except PermissionError:
-            there = True
-        if there and not os.access(socket, os.R_OK | os.W_OK):
+            exists = True
+        if exists and not os.access(socket, os.R_OK | os.W_OK):
             from pyswarm.host.nodeconfig import SOCKET_GROUP
 
             raise PermissionDenied(
                 f"permission denied while trying to connect to the pyswarm manager at unix://{socket}: use sudo, or "
                 f"become a member of the group {SOCKET_GROUP} (`usermod -aG {SOCKET_GROUP} USER`, then log in again)"
             )
-        if not there:
+        if not exists:
             raise Unavailable(
                 f"cannot connect to the pyswarm manager at unix://{socket}: is this node in a cluster? "
                 "Create one with `pyswarm init`, or select a manager with --host or --context"
@@ -254,8 +254,8 @@ class Client:
         if len(counts) != len(found):  # the leader runs an older version
             return found, counts_of(found, await self.tasks())
         return found, {
-            each.id: ServiceCounts(its.running, its.desired, its.completed)
-            for each, its in zip(found, counts, strict=True)
+            each.id: ServiceCounts(count.running, count.desired, count.completed)
+            for each, count in zip(found, counts, strict=True)
         }
 
     async def services(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Service, ...]:
@@ -317,7 +317,7 @@ class Client:
             resolve_image=resolve_image,
             previous_login=previous_login,
         )
-        return await self._write_over(obj, request, "spec")
+        return await self._update_unless_changed(obj, request, "spec")
 
     async def amend(
         self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
@@ -340,26 +340,26 @@ class Client:
     async def rollback(self, service: Service) -> Service:
         """Roll back to the previous spec. Raises Invalid if there is none."""
         request = UpdateRequest(kind="service", id=service.id, rollback=True)
-        return await self._write_over(service, request, "spec", "previous_spec")
+        return await self._update_unless_changed(service, request, "spec", "previous_spec")
 
     async def promote(self, service: Service) -> Service:
         """Promote a service's canary, so that its update continues with all tasks. Raises Invalid if the update is not
         in its canary phase."""
         request = UpdateRequest(kind="service", id=service.id, promote=True)
-        return await self._write_over(service, request, "spec")
+        return await self._update_unless_changed(service, request, "spec")
 
     async def move(self, volume: Volume, node: str) -> Volume:
         """Start moving the volume and its data to a node (name or id). `Volume.move` reports the progress."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
-        return await self._write_over(volume, request, "node_id", "move")
+        return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def bind(self, volume: Volume, node: str) -> Volume:
         """Declare that the volume's data is on a node (name or id; "" for any), without copying anything. Its tasks
         then run there and leave other nodes."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node)
-        return await self._write_over(volume, request, "node_id", "move")
+        return await self._update_unless_changed(volume, request, "node_id", "move")
 
-    async def _write_over(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
+    async def _update_unless_changed(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
         """Send an update request, and raise Conflict only if one of the object's `decisive` fields has changed since it
         was `read`. Other changes are retried, because an object's version also grows with status changes, such as a
         node's health, an update's progress or a volume's replicas."""
@@ -372,7 +372,7 @@ class Client:
 
     async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
         """Send the request for the object, and retry with the newer version after a concurrent write."""
-        chances = WRITE_CHANCES
+        attempts_left = WRITE_CHANCES
         while True:
             try:
                 return cast(
@@ -380,8 +380,8 @@ class Client:
                 )
             except Conflict:
                 newer = await self.get(type(obj), obj.id)
-                chances -= 1
-                if newer.meta.version == obj.meta.version or not chances:
+                attempts_left -= 1
+                if newer.meta.version == obj.meta.version or not attempts_left:
                     raise
                 obj = newer
 
@@ -636,17 +636,17 @@ async def ending(
     moment."""
     import asyncio
 
-    quiet = 0.0 if not past else REPLAY if marked else QUIET
-    async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as coming:
+    idle_timeout = 0.0 if not past else REPLAY if marked else QUIET
+    async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as stream:
         while True:
-            left = max(end - now(), quiet) if end else None
+            left = max(end - now(), idle_timeout) if end else None
             try:
                 async with asyncio.timeout(left):
-                    event = await anext(coming)
+                    event = await anext(stream)
             except (TimeoutError, StopAsyncIteration):
                 return
             if event.action == "replayed":
-                quiet = 0.0
+                idle_timeout = 0.0
                 if on_replayed is not None:
                     on_replayed()
             else:
@@ -660,19 +660,19 @@ LONGEST_LINE = 1 << 20
 async def whole_lines(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
     """Reassemble log lines from fragments, because a container's output is logged in the pieces in which it was read. A
     line gets the timestamp of its first fragment."""
-    pieces: dict[tuple[str, str], LogMessage] = {}
+    fragments: dict[tuple[str, str], LogMessage] = {}
     async for message in messages:
         if message.warning:
             yield message
             continue
         key = (message.task_id, message.stream)
-        if key in pieces:
-            message = replace(pieces[key], data=pieces.pop(key).data + message.data)
+        if key in fragments:
+            message = replace(fragments[key], data=fragments.pop(key).data + message.data)
         if message.data.endswith(b"\n") or len(message.data) > LONGEST_LINE:
             yield message
         else:
-            pieces[key] = message
-    for message in pieces.values():
+            fragments[key] = message
+    for message in fragments.values():
         yield message
 
 

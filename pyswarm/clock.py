@@ -94,5 +94,5 @@ def rfc3339(seconds: float) -> str:
 
 def rfc3339_nanos(nanos: int) -> str:
     """Format Unix nanoseconds in the same form as `rfc3339`."""
-    whole, rest = divmod(nanos, 1_000_000_000)
-    return datetime.fromtimestamp(whole, UTC).strftime("%Y-%m-%dT%H:%M:%S") + f".{rest:09d}Z"
+    seconds, rest = divmod(nanos, 1_000_000_000)
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%S") + f".{rest:09d}Z"

@@ -46,9 +46,9 @@ def run_concurrently(*works: Awaitable[Any]) -> Any:
 
 @asynccontextmanager
 async def _run_concurrently(
-    works: tuple[Awaitable[Any], ...],
+    awaitables: tuple[Awaitable[Any], ...],
 ) -> AsyncGenerator[tuple[asyncio.Future[Any], ...]]:
-    futures = tuple(asyncio.ensure_future(work) for work in works)
+    futures = tuple(asyncio.ensure_future(work) for work in awaitables)
     try:
         yield futures
     finally:
@@ -67,9 +67,9 @@ async def run_isolated(work: Awaitable[A]) -> A:
     """Run `work` in a separate task and return its result. Use this when the caller continues after `work` fails.
     Before Python 3.13, a task group that exits with an error loses a simultaneous cancellation; here the caller is
     still cancelled."""
-    async with run_concurrently(work) as (doing,):
-        await until_first(doing)
-        return doing.result()
+    async with run_concurrently(work) as (future,):
+        await until_first(future)
+        return future.result()
 
 
 async def until_first(*futures: asyncio.Future[Any], timeout: float | None = None) -> None:
@@ -98,11 +98,11 @@ async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
 
 async def until_terminated(work: Awaitable[None]) -> None:
     """Run a process's main work until it finishes or SIGTERM cancels it."""
-    async with run_concurrently(work) as (doing,):
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, doing.cancel)
-        await until_first(doing)
-        if not doing.cancelled():
-            doing.result()
+    async with run_concurrently(work) as (future,):
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, future.cancel)
+        await until_first(future)
+        if not future.cancelled():
+            future.result()
 
 
 class Background:
@@ -140,29 +140,29 @@ class SingleFlight(Generic[K, A]):
     leaves it running for the others."""
 
     def __init__(self) -> None:
-        self._flying: dict[K, asyncio.Task[A]] = {}
+        self._in_flight: dict[K, asyncio.Task[A]] = {}
 
     @property
     def keys(self) -> Collection[K]:
         """Return the keys whose work is in progress."""
-        return self._flying.keys()
+        return self._in_flight.keys()
 
     async def do(self, key: K, work: Callable[[], Coroutine[Any, Any, A]]) -> A:
         """Return the result of the work in progress for `key`, starting `work` if there is none."""
-        task = self._flying.get(key)
+        task = self._in_flight.get(key)
         if task is None:
-            task = self._flying[key] = asyncio.create_task(work(), name=str(key))
-            task.add_done_callback(lambda done: self._landed(key, done))
+            task = self._in_flight[key] = asyncio.create_task(work(), name=str(key))
+            task.add_done_callback(lambda done: self._finished(key, done))
         return await asyncio.shield(task)
 
-    def _landed(self, key: K, task: asyncio.Task[A]) -> None:
-        del self._flying[key]
+    def _finished(self, key: K, task: asyncio.Task[A]) -> None:
+        del self._in_flight[key]
         if not task.cancelled():
             task.exception()  # mark it as retrieved: there may be no waiter left
 
     async def end(self) -> None:
         """Cancel the work that is still running, and wait until all has finished."""
-        await end(*self._flying.values())
+        await end(*self._in_flight.values())
 
 
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
@@ -174,12 +174,12 @@ async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
 async def unbroken(work: Awaitable[A]) -> A:
     """Run work that must not be left half done. If the caller is cancelled, the cancellation takes effect after the
     work finishes."""
-    doing = asyncio.ensure_future(work)
+    future = asyncio.ensure_future(work)
     try:
-        return await asyncio.shield(doing)
+        return await asyncio.shield(future)
     except asyncio.CancelledError:
-        await asyncio.wait({doing})
-        await end(doing)  # retrieve and discard its failure
+        await asyncio.wait({future})
+        await end(future)  # retrieve and discard its failure
         raise
 
 
@@ -189,7 +189,7 @@ async def until_cut(
     """Yield the stream's messages in a way that other code can interrupt. The task that reads the stream is in the set
     `cutting` while it runs; cancelling that task makes this generator raise `reason()`."""
     held: deque[A] = deque()
-    arrived, room = asyncio.Event(), asyncio.Event()
+    arrived, has_space = asyncio.Event(), asyncio.Event()
 
     async def pump() -> None:
         async with aclosing(stream):
@@ -197,8 +197,8 @@ async def until_cut(
                 held.append(message)
                 arrived.set()
                 while len(held) >= AHEAD:
-                    room.clear()
-                    await room.wait()
+                    has_space.clear()
+                    await has_space.wait()
 
     work = asyncio.ensure_future(pump())
     work.add_done_callback(lambda _: arrived.set())
@@ -210,7 +210,7 @@ async def until_cut(
                 await arrived.wait()
             while held:
                 yield held.popleft()
-                room.set()
+                has_space.set()
         if work.cancelled():
             raise reason()
         work.result()
@@ -223,25 +223,25 @@ async def until_cut(
 async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
     """Batch the items that are available together or arrive within `pause` seconds, at most `most` per batch. A slow
     consumer applies backpressure to the stream."""
-    coming: asyncio.Queue[A] = asyncio.Queue(most)
-    over = asyncio.Event()
+    queue: asyncio.Queue[A] = asyncio.Queue(most)
+    finished = asyncio.Event()
 
     async def read() -> None:
         try:
             async for item in items:
-                await coming.put(item)
+                await queue.put(item)
         finally:
-            over.set()
+            finished.set()
 
-    async with run_concurrently(read(), over.wait()) as (reader, end):
-        while not (over.is_set() and coming.empty()):
-            async with run_concurrently(coming.get()) as (first,):
+    async with run_concurrently(read(), finished.wait()) as (reader, end):
+        while not (finished.is_set() and queue.empty()):
+            async with run_concurrently(queue.get()) as (first,):
                 await asyncio.wait((first, end), return_when=asyncio.FIRST_COMPLETED)
                 found = [first.result()] if first.done() else []
-            if found and pause and not over.is_set():
+            if found and pause and not finished.is_set():
                 await asyncio.sleep(pause)
-            while not coming.empty() and len(found) < most:
-                found.append(coming.get_nowait())
+            while not queue.empty() and len(found) < most:
+                found.append(queue.get_nowait())
             if found:
                 yield found
         await reader

@@ -601,7 +601,7 @@ class VolumeBackups(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemovedNode(Message):
-    """What a volume remembers of a home node that was removed from the cluster."""
+    """The details that a volume keeps about a home node that was removed from the cluster."""
 
     id: str
     hostname: str = ""
@@ -871,7 +871,7 @@ class Incident(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
     notice: Notice = field(default_factory=Notice)
-    """The notification about the problem, without its body. Its `at` is when the problem began."""
+    """The notification about the problem, without its body. Its `at` field is the time at which the problem began."""
     channels: tuple[str, ...] = ()
     """The notification channels that were notified of the problem."""
 
@@ -898,7 +898,7 @@ class RootRotation(Message):
     """The CA that is replacing the current root.
 
     Both are trusted until every node trusts the new one and has a certificate from it. Certificates that it signs
-    include `cross_signed`, so that the current root vouches for them."""
+    include `cross_signed`, so that nodes that trust only the current root accept them."""
 
     cert: str
     """The new root's certificate, in PEM."""
@@ -952,7 +952,7 @@ class SignedIn(Message):
 class User(Message):
     """A named user.
 
-    Users are stored in the cluster record, which all managers follow, and which managers of versions without users pass
+    Users are stored in the cluster record, which all managers watch, and which managers of versions without users pass
     on unchanged."""
 
     id: str

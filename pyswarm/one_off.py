@@ -1,4 +1,4 @@
-"""One-off commands: jobs that run a command once with the settings of a stack's service. Pure."""
+"""One-off commands: jobs that run a command once with the settings of a stack's service. Does no I/O."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pyswarm.specs import STACK_LABEL, Healthcheck, RestartPolicy, ServiceMode, 
 ONE_OFF_LABEL = "pyswarm.one-off-of"
 """Label on a one-off job (`stack run`). Its value is the name of the service from which the job's settings were
 copied."""
-_LONGEST_NAME = 63
+_MAX_NAME = 63
 
 
 def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> ServiceSpec:
@@ -31,7 +31,7 @@ def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> Servic
     )
     networks = tuple(replace(each, aliases=(), addresses=(), mac_address="") for each in task.networks)
     return ServiceSpec(
-        name=f"{service.name[: _LONGEST_NAME - len(suffix) - 1]}-{suffix}",
+        name=f"{service.name[: _MAX_NAME - len(suffix) - 1]}-{suffix}",
         labels={STACK_LABEL: service.labels[STACK_LABEL], ONE_OFF_LABEL: service.name},
         task=replace(task, container=container, networks=networks, restart=RestartPolicy(condition="none")),
         mode=ServiceMode(kind="replicated-job"),

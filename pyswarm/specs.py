@@ -382,11 +382,11 @@ def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
 
 def attached(task: TaskSpec, wishes: Sequence[NetworkAttachmentSpec]) -> TaskSpec:
     """Return the task attached to these networks. This is the inverse of `attachments`."""
-    own = next((wish.target for wish in wishes if wish.target in OWN_NETWORKS), "")
+    own = next((attachment.target for attachment in wishes if attachment.target in OWN_NETWORKS), "")
     container = task.container
     if own or container.network_mode in OWN_NETWORKS:
         container = replace(container, network_mode=own)
-    rest = tuple(wish for wish in wishes if wish.target not in OWN_NETWORKS)
+    rest = tuple(attachment for attachment in wishes if attachment.target not in OWN_NETWORKS)
     return replace(task, container=container, networks=rest)
 
 
@@ -513,7 +513,7 @@ class Route(Message):
     port: int = 0
     """The container's port; 0 is the service's first TCP target port, else the image's lowest `EXPOSE`, else 80."""
     protocol: Literal["http", "h2c"] = "http"
-    """What the container speaks: HTTP/1.1, or HTTP/2 without TLS, which gRPC needs."""
+    """The protocol that the container serves: HTTP/1.1, or HTTP/2 without TLS, which gRPC needs."""
     strip_prefix: bool = False
     """Whether `path` is removed from requests before the service sees them."""
     redirect: str = ""
@@ -566,7 +566,7 @@ class ServiceSpec(Message):
     task: TaskSpec = field(default_factory=TaskSpec)
     mode: ServiceMode = field(default_factory=ServiceMode)
     update: UpdateConfig | None = None
-    """None means UpdateConfig()."""
+    """The settings for updates; None means the defaults of `UpdateConfig`."""
     rollback: UpdateConfig | None = None
     endpoint: EndpointSpec = field(default_factory=EndpointSpec)
     depends_on: tuple[Dependency, ...] = ()
@@ -639,7 +639,8 @@ class NetworkSpec(Message):
     name: str = ""
     labels: StrMap = field(default_factory=_map)
     driver: Driver = field(default_factory=lambda: Driver(name="overlay"))
-    """Option `com.docker.network.driver.mtu` sets the MTU; `encrypted` asks for encryption."""
+    """The network's driver. The option `com.docker.network.driver.mtu` sets the MTU, and `encrypted` enables
+    encryption."""
     internal: bool = False
     attachable: bool = False
     ingress: bool = False

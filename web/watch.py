@@ -374,7 +374,7 @@ def _serialize_status(status: Status | None) -> dict[str, Any] | None:
             "summary": status.answer.summary,
             "todo": list(status.answer.todo),
             "going": status.going,
-            "log_of": status.answer.log_task_id,
+            "log_of": status.answer.log_of,
             "fixes": status.fixes,
         }
     if status.notice:

@@ -20,7 +20,7 @@ from pyswarm.errors import Invalid
 from pyswarm.images.context_listing import (
     FRAME,
     MAIN,
-    MOST_ENTRIES,
+    MAX_ENTRIES,
     PART_DIGEST_SIZE,
     hash_file,
     part_digest,
@@ -108,7 +108,7 @@ class LocalContext:
     def can_be_mirrored(self) -> bool:
         """Whether the context can be synchronised: it has no devices or named pipes, and not too many files."""
         entries = self._listing.values()
-        return len(entries) <= MOST_ENTRIES and all(entry.kind != "special" for entry in entries)
+        return len(entries) <= MAX_ENTRIES and all(entry.kind != "special" for entry in entries)
 
     async def dialogue(self, receive: Callable[[], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
         """Yield the messages that bring the node's mirror up to date. `receive` returns the node's next message."""

@@ -97,7 +97,7 @@ async def _show(client: Client, answer: Answer) -> None:
     click.echo(paragraph(f"{answer.about}: {first}", rest="  "))
     for text in details:
         click.echo(paragraph(text, "  ", "  "))
-    lines = await last_lines(client, answer.log_task_id) if answer.log_task_id else []
+    lines = await last_lines(client, answer.log_of) if answer.log_of else []
     if lines:
         click.echo("  Last log lines:")
         click.echo("\n".join(f"    {line}" for line in lines[-5:]))

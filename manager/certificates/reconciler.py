@@ -1,4 +1,4 @@
-"""Keeps one certificate record per HTTPS host, and opens an order in it when a certificate is due. Pure."""
+"""Keeps one certificate record per HTTPS host, and opens an order in it when a certificate is due. Does no I/O."""
 
 from __future__ import annotations
 

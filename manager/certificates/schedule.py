@@ -1,4 +1,4 @@
-"""When a certificate is renewed, and when a failed attempt is repeated. Pure."""
+"""When a certificate is renewed, and when a failed attempt is repeated. Does no I/O."""
 
 from __future__ import annotations
 

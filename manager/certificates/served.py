@@ -1,4 +1,4 @@
-"""The certificates and challenges that the nodes' proxies serve. Pure."""
+"""The certificates and challenges that the nodes' proxies serve. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decides which hosts need a certificate, and where each comes from. Pure."""
+"""Decides which hosts need a certificate, and where each comes from. Does no I/O."""
 
 from __future__ import annotations
 

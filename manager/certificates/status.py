@@ -1,4 +1,4 @@
-"""The status of each route: its certificate, its tasks, and the proxies that serve it. Pure."""
+"""The status of each route: its certificate, its tasks, and the proxies that serve it. Does no I/O."""
 
 from __future__ import annotations
 

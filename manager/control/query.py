@@ -1,4 +1,4 @@
-"""Finds objects by id, name, id prefix or `--filter`, as Docker's commands do. Pure."""
+"""Finds objects by id, name, id prefix or `--filter`, as Docker's commands do. Does no I/O."""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ The commit that stops a task also removes it from all network tables (DNS and lo
 tables with some delay, and a request sent in that time would fail. Nodes whose tables lose such a task are therefore
 asked to acknowledge the change. After the last acknowledgement, the task's node is told to stop waiting.
 
-Pure. A new leader loses this state, which is harmless, because the agent waits only for a limited time."""
+Does no I/O. A new leader loses this state, which is harmless, because the agent waits only for a limited time."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ class ImagePrefetch:
 
 
 def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
-    """Return the nodes that run a service whose image has just changed, and have no task with the new one. Pure."""
+    """Return the nodes that run a service whose image has just changed, and have no task with the new one."""
     before, after = changed.before, changed.after
     if not isinstance(before, Service) or not isinstance(after, Service) or not _can_prefetch(after):
         return ()

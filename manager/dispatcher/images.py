@@ -138,7 +138,7 @@ class ImageRelay:
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:
     """Return the nodes that may have an image, likeliest first: the leader, where images are built; nodes that run it
-    for the same services; nodes that ran it before; and the other managers, which may have been leaders. Pure."""
+    for the same services; nodes that ran it before; and the other managers, which may have been leaders."""
     own = view.tasks_of_node(node_id)
     tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
     needing = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]

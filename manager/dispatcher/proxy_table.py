@@ -1,4 +1,4 @@
-"""Computes the routes, tasks and certificates that the nodes' proxies serve, and the changes to them. Pure."""
+"""Computes the routes, tasks and certificates that the nodes' proxies serve, and the changes to them. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Validates what a node reports about itself and its tasks. Pure."""
+"""Validates what a node reports about itself and its tasks. Does no I/O."""
 
 from __future__ import annotations
 

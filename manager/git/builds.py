@@ -1,4 +1,4 @@
-"""Confines the image builds of a git repository, so that its Dockerfiles cannot read the node's files. Pure."""
+"""Confines the image builds of a git repository, so that its Dockerfiles cannot read the node's files. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """Determines the signing root and the trusted roots, also during a rotation, and tracks issued and revoked node
-certificates. Pure."""
+certificates. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes the notification for a finished deploy, or for a git commit that could not be deployed. Pure."""
+"""Writes the notification for a finished deploy, or for a git commit that could not be deployed. Does no I/O."""
 
 from __future__ import annotations
 

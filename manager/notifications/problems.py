@@ -1,4 +1,4 @@
-"""Finds the cluster problems that deserve a notification. Their text comes from `pyswarm why`. Pure."""
+"""Finds the cluster problems that deserve a notification. Their text comes from `pyswarm why`. Does no I/O."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def _service_problems(view: View, service: Service, cluster: Cluster) -> Iterato
     state = "keeps crashing" if crash_looping else "has failed"
     stack = service.spec.labels.get(STACK_LABEL, "")
     yield Problem(
-        key, _notice("service", f"Service {service.spec.name} {state}", answer, stack), answer.log_task_id
+        key, _notice("service", f"Service {service.spec.name} {state}", answer, stack), answer.log_of
     )
 
 

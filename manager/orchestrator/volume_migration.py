@@ -303,7 +303,7 @@ def reason_against_all(view: View, node: Node, tasks: Sequence[Task]) -> str:
         remaining = tuple(
             each for each in request.namespace_owners if all(each[0] != t.service_name for t in tasks)
         )
-        request = replace(request, volumes=(), stopping=frozenset(), beside=remaining)
+        request = replace(request, volumes=(), stopping=frozenset(), namespace_owners=remaining)
         if refusal := reason_against(request, node, usage):
             return f"service {task.service_name} could not run on that node ({refusal})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))

@@ -1,4 +1,5 @@
-"""Checks etcd versions: which are supported, which can form a group, and which can read each other's data. Pure."""
+"""Checks etcd versions: which are supported, which can form a group, and which can read each other's data.
+Does no I/O."""
 
 from __future__ import annotations
 

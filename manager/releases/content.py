@@ -1,4 +1,4 @@
-"""A revision's content: a snapshot of a stack, and its stored form. Pure.
+"""A revision's content: a snapshot of a stack, and its stored form. Does no I/O.
 
 Content is stored compressed and encrypted, and is decoded only on demand, so a long history costs the leader little
 memory. It refers to secrets and configs by id instead of copying their data."""

@@ -1,4 +1,4 @@
-"""Decides whether a revision has succeeded or failed, by the same convergence rules as `stack deploy`. Pure."""
+"""Decides whether a revision has succeeded or failed, by the same convergence rules as `stack deploy`. Does no I/O."""
 
 from __future__ import annotations
 

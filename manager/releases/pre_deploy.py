@@ -1,4 +1,4 @@
-"""`x-pyswarm.pre_deploy`: which commands a deploy must run first, and the jobs that run them. Pure."""
+"""`x-pyswarm.pre_deploy`: which commands a deploy must run first, and the jobs that run them. Does no I/O."""
 
 from __future__ import annotations
 

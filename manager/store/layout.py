@@ -1,4 +1,4 @@
-"""The layout of etcd's keys, and what a commit checks and writes. Pure.
+"""The layout of etcd's keys, and what a commit checks and writes. Does no I/O.
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
 <prefix>/obj2/<kind>/<id>      the same for kinds added after 0.2.0, whose leader stops at an unknown kind in obj/

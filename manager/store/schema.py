@@ -1,4 +1,4 @@
-"""Checks whether this version may read and write the stored state's schema. Pure.
+"""Checks whether this version may read and write the stored state's schema. Does no I/O.
 
 New fields and kinds of object do not change the schema: missing fields read as their defaults, and unknown fields are
 preserved (`pyswarm.transport.message`). The schema changes only when an older version would do harm with a newer one's

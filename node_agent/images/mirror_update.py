@@ -16,7 +16,7 @@ from io import BufferedWriter
 from pathlib import Path
 
 from pyswarm.errors import Invalid
-from pyswarm.images.context_listing import FRAME, MOST_ENTRIES, PARTS, Entry, Listing, part_of
+from pyswarm.images.context_listing import FRAME, MAX_ENTRIES, PARTS, Entry, Listing, part_of
 
 _KINDS = ("directory", "file", "hardlink", "symlink")
 _TYPES = (str, int, int, str, str)
@@ -137,8 +137,8 @@ def _is_reusable(old: Entry, new: Entry) -> bool:
 
 
 def _check_tree(listing: Listing) -> None:
-    if len(listing) > MOST_ENTRIES:
-        raise Invalid(f"a synchronised build context cannot have more than {MOST_ENTRIES} files")
+    if len(listing) > MAX_ENTRIES:
+        raise Invalid(f"a synchronised build context cannot have more than {MAX_ENTRIES} files")
     directories = {"", *(path for path, entry in listing.items() if entry.kind == "directory")}
     for path, entry in listing.items():
         if path.rpartition("/")[0] not in directories:

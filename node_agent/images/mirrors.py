@@ -21,7 +21,7 @@ from node_agent.images.mirror_update import MirrorUpdate, read_part
 from pyswarm.clock import Clock
 from pyswarm.concurrency import unbroken
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.images.context_listing import MOST_ENTRIES, Entry, part_digest, split
+from pyswarm.images.context_listing import MAX_ENTRIES, Entry, part_digest, split
 
 MAX_MIRRORS = 32
 MAX_IDLE = 7 * 86_400.0
@@ -97,12 +97,12 @@ class Mirrors:
             self._forget_listings()
 
     def _forget_listings(self) -> None:
-        """Drop the listings of idle mirrors, least recently used first, to keep at most MOST_ENTRIES files in
+        """Drop the listings of idle mirrors, least recently used first, to keep at most MAX_ENTRIES files in
         memory."""
         entries = 0
         for name, mirror in reversed(list(self._mirrors.items())):
             entries += len(mirror.listing or ())
-            if not mirror.users and (entries > MOST_ENTRIES or mirror.listing is None):
+            if not mirror.users and (entries > MAX_ENTRIES or mirror.listing is None):
                 del self._mirrors[name]
 
     async def _update(self, mirror: _Mirror, send: Send, messages: AsyncIterator[bytes]) -> dict[str, Entry]:
@@ -115,8 +115,8 @@ class Mirrors:
             number, part = read_part(message)
             parts[number], size = part, size + len(part)
             changed.add(number)
-            if size > MOST_ENTRIES:
-                raise Invalid(f"a synchronised build context cannot have more than {MOST_ENTRIES} files")
+            if size > MAX_ENTRIES:
+                raise Invalid(f"a synchronised build context cannot have more than {MAX_ENTRIES} files")
         if not changed:
             await send(b"")
             await anext(messages)

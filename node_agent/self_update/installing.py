@@ -186,7 +186,7 @@ def _wait_until_confirmed(job: Job, directory: Path) -> None:
         elif disconnected is None:
             disconnected = IdleDeadline(job.patience, lambda: startup.daemons_busy(state))
         if daemon := watch.crashing():
-            problem = f"the new version's {daemon} exited {startup.MOST_CRASHES} times"
+            problem = f"the new version's {daemon} exited {startup.MAX_CRASHES} times"
         elif disconnected is not None and disconnected.expired():
             problem = (
                 f"the new version's agent did not connect to a manager within {disconnected.elapsed:.0f} s"

@@ -23,4 +23,4 @@ class RunningBuild(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildsResponse(Message):
     builds: tuple[RunningBuild, ...] = ()
-    """Oldest first."""
+    """The running builds, oldest first."""

@@ -57,7 +57,7 @@ class Domain(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DomainsResponse(Message):
     domains: tuple[Domain, ...] = ()
-    """Sorted by host and path."""
+    """The routes, sorted by host and path."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

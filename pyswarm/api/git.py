@@ -15,7 +15,7 @@ class GitInputs(Message):
     """The variables and registry logins for deploys from git, which are not in the repository. Stored encrypted."""
 
     variables: StrMap = field(default_factory=dict[str, str])
-    """For interpolation; they override the repository's `.env`."""
+    """The variables for interpolation. They override the repository's `.env`."""
     logins: StrMap = field(default_factory=dict[str, str])
     """The X-Registry-Auth value for each registry."""
 
@@ -78,6 +78,7 @@ class GitJob(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJobResult(Message):
     outcome: Literal["deployed", "broken", "interrupted"] = "interrupted"
-    """`broken`: the commit is at fault and is not retried. `interrupted`: the cluster was, and the job is retried."""
+    """`broken`: the commit is at fault and is not retried. `interrupted`: the cluster is at fault, and the job is
+    retried."""
     error: str = ""
     warnings: tuple[str, ...] = ()

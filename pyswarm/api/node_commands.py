@@ -57,7 +57,7 @@ def read(request: type[Ask], arguments: str) -> Ask:
     if not isinstance(found, dict):
         raise Invalid(f"{request.verb}: the arguments are not a JSON object")
     given = cast("Mapping[str, Any]", found)
-    kinds = _kinds(request)
+    kinds = _argument_types(request)
     if request.exact and (unknown := sorted(set(given) - set(kinds))):
         raise Invalid(f"{request.verb}: unknown arguments {', '.join(unknown)}")
     values: dict[str, Any] = {name: given[name] for name in kinds if given.get(name) is not None}
@@ -69,21 +69,23 @@ def read(request: type[Ask], arguments: str) -> Ask:
             raise Invalid(
                 f"{request.verb}: the argument {name} cannot be {value!r}, which has the wrong type"
             )
-    made = {name: tuple(value) if isinstance(value, list) else value for name, value in values.items()}
-    return cast("Any", request)(**made)
+    converted = {name: tuple(value) if isinstance(value, list) else value for name, value in values.items()}
+    return cast("Any", request)(**converted)
 
 
 @cache
-def _kinds(request: type[NodeRequest[Any]]) -> Mapping[str, tuple[type, ...]]:
+def _argument_types(request: type[NodeRequest[Any]]) -> Mapping[str, tuple[type, ...]]:
     """Return the JSON types that each argument accepts."""
     hints = typing.get_type_hints(request)
-    return {each.name: tuple(_json_of(hints[each.name])) for each in own_fields(request)}
+    return {each.name: tuple(_json_types(hints[each.name])) for each in own_fields(request)}
 
 
-def _json_of(hint: Any) -> Sequence[type]:  # Any: a type of `typing`
+def _json_types(hint: Any) -> Sequence[type]:  # Any: a type of `typing`
     origin = typing.get_origin(hint)
     if origin in (Union, types.UnionType):
-        return [kind for each in typing.get_args(hint) if each is not type(None) for kind in _json_of(each)]
+        return [
+            kind for each in typing.get_args(hint) if each is not type(None) for kind in _json_types(each)
+        ]
     if hint is float:
         return [float, int]
     if origin is tuple:
@@ -337,7 +339,7 @@ class BuildInSandbox(BuildImage):
 
     verb = "image.build_in_sandbox"
     owner: str
-    """Names the sandbox, and so the build cache: the id of the user, or one that is made from a repository's stack."""
+    """The name of the sandbox, and so of its build cache: the user's id, or an id derived from a repository's stack."""
     local_bases: bool = False
     """Whether the build may use the node's images as base images."""
 
@@ -841,7 +843,7 @@ class Way(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Examine(NodeRequest[Sequence[Struct]]):
-    """Run the machine's health checks. Returns the fields of a `pyswarm.api.Finding` for each problem."""
+    """Run the machine's health checks. Returns the fields of a `pyswarm.objects.Finding` for each problem."""
 
     verb = "node.doctor"
     now: float

@@ -24,4 +24,4 @@ class ChannelRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChannelsResponse(Message):
     channels: tuple[Channel, ...] = ()
-    """Sorted by name, without their URLs and the bodies of their waiting messages."""
+    """The channels, sorted by name, without their URLs and the bodies of their waiting messages."""

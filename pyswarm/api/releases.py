@@ -72,7 +72,7 @@ class RevisionContent(Message):
     """A stack's services, networks, volumes, secrets and configs in one revision, each sorted by name."""
 
     services: tuple[ServiceSpec, ...] = ()
-    """With pinned images, networks by name, and secrets and configs by id."""
+    """The services, with pinned images, networks by name, and secrets and configs by id."""
     networks: tuple[NetworkSpec, ...] = ()
     volumes: tuple[VolumeSpec, ...] = ()
     secrets: tuple[Secret, ...] = ()
@@ -92,14 +92,14 @@ class RevisionsRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RevisionsResponse(Message):
     revisions: tuple[StackRevision, ...] = ()
-    """Oldest first, without their content."""
+    """The revisions, oldest first, without their content."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GetRevisionRequest(Message):
     stack: str
     number: int = 0
-    """0 asks for what runs now, which includes changes that made no revision, such as scaling."""
+    """0 requests the current state, which includes changes that made no revision, such as scaling."""
     secrets: bool = False
     """Include the values of secret files. Only administrators may ask for them."""
 
@@ -107,7 +107,7 @@ class GetRevisionRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GetRevisionResponse(Message):
     revision: StackRevision | None = None
-    """None for what runs now."""
+    """None for the current state."""
     content: RevisionContent = field(default_factory=RevisionContent)
 
 

@@ -32,7 +32,7 @@ class IssueClientResponse(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UsersResponse(Message):
     users: tuple[User, ...] = ()
-    """Sorted by name, without password hashes or sessions."""
+    """The users, sorted by name, without password hashes or sessions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""The container filters of `docker ps`. Pure.
+"""The container filters of `docker ps`. Does no I/O.
 
 If a key has several values, one must match; for labels, all must."""
 
@@ -168,18 +168,18 @@ class Between:
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]
-        self._places: dict[str, Place] = {}
+        self._positions: dict[str, Place] = {}
 
     def see(self, found: Traits, place: Place) -> None:
         for _, ref in self.named:
             if found.id.startswith(ref) or ref.removeprefix("/") == found.name:
-                self._places[ref] = min(place, self._places.get(ref, place))
+                self._positions[ref] = min(place, self._positions.get(ref, place))
 
     def bounds(self) -> tuple[Place, Place]:
         """Return the exclusive bounds. Raises NotFound if a named container was not seen."""
         first, last = (-math.inf, ""), (math.inf, "")
         for key, ref in self.named:
-            if (place := self._places.get(ref)) is None:
+            if (position := self._positions.get(ref)) is None:
                 raise NotFound(f"No such container: {ref}")
-            first, last = (max(first, place), last) if key == "before" else (first, min(last, place))
+            first, last = (max(first, position), last) if key == "before" else (first, min(last, position))
         return first, last

@@ -1,4 +1,4 @@
-"""The matching rule common to all of Docker's filters. Pure."""
+"""The matching rule common to all of Docker's filters. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Human-readable formats for ages, sizes, ids and texts, with Docker's wording. Pure."""
+"""Human-readable formats for ages, sizes, ids and texts, with Docker's wording. Does no I/O."""
 
 from __future__ import annotations
 

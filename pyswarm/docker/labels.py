@@ -1,4 +1,4 @@
-"""Container labels and label filters. Pure."""
+"""Container labels and label filters. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Selects the unused objects that a `prune` removes, by Docker's filters (label, label!, until). Pure."""
+"""Selects the unused objects that a `prune` removes, by Docker's filters (label, label!, until). Does no I/O."""
 
 from __future__ import annotations
 

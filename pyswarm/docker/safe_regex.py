@@ -1,4 +1,4 @@
-"""Safely matches untrusted regular expressions, as used by Docker's name filters. Pure.
+"""Safely matches untrusted regular expressions, as used by Docker's name filters. Does no I/O.
 
 Python's matcher backtracks, which could keep a manager busy indefinitely. Here each part of an expression maps a
 position in the name to the positions where it can end, and is evaluated once per position."""
@@ -45,16 +45,16 @@ class _Reader:
 
     def choice(self) -> Step:
         """Compile alternatives up to the end or a closing parenthesis."""
-        ways: list[list[Step]] = [[]]
+        alternatives: list[list[Step]] = [[]]
         while self._tokens and self._tokens[0] != ")":
             token = self._tokens.popleft()
             if token == "|":
-                ways.append([])
-            elif (repeat := _REPEAT.fullmatch(token)) and ways[-1]:
-                ways[-1][-1] = cache(partial(_repeated, ways[-1][-1], *self._times(repeat)))
+                alternatives.append([])
+            elif (repeat := _REPEAT.fullmatch(token)) and alternatives[-1]:
+                alternatives[-1][-1] = cache(partial(_repeated, alternatives[-1][-1], *self._times(repeat)))
             else:
-                ways[-1].append(self._group() if token in ("(", "(?:") else self._single(token))
-        return cache(partial(_any_of, ways))
+                alternatives[-1].append(self._group() if token in ("(", "(?:") else self._single(token))
+        return cache(partial(_any_of, alternatives))
 
     def _group(self) -> Step:
         inner = self.choice()
@@ -73,11 +73,11 @@ class _Reader:
     def _times(self, repeat: re.Match[str]) -> tuple[int, int]:
         """Return the minimum and maximum count of a repetition such as `*` or `{2,5}`, capped at the number of
         positions in the name."""
-        enough = len(self._name) + 1
-        sign, least, comma, most = repeat.groups()
+        cap = len(self._name) + 1
+        sign, minimum, comma, maximum = repeat.groups()
         if sign:
-            return int(sign == "+"), 1 if sign == "?" else enough
-        return min(int(least), enough), min(int(most or (enough if comma else least)), enough)
+            return int(sign == "+"), 1 if sign == "?" else cap
+        return min(int(minimum), cap), min(int(maximum or (cap if comma else minimum)), cap)
 
 
 def _matched(pattern: re.Pattern[str], name: str, at: int) -> frozenset[int]:
@@ -85,24 +85,24 @@ def _matched(pattern: re.Pattern[str], name: str, at: int) -> frozenset[int]:
     return frozenset((match.end(),) if match else ())
 
 
-def _any_of(ways: Iterable[Iterable[Step]], at: int) -> frozenset[int]:
-    return frozenset(end for way in ways for end in _along(way, at))
+def _any_of(alternatives: Iterable[Iterable[Step]], at: int) -> frozenset[int]:
+    return frozenset(end for alternative in alternatives for end in _sequence(alternative, at))
 
 
-def _after(step: Step, places: Iterable[int]) -> frozenset[int]:
-    return frozenset[int]().union(*map(step, places))
+def _after(step: Step, positions: Iterable[int]) -> frozenset[int]:
+    return frozenset[int]().union(*map(step, positions))
 
 
-def _along(steps: Iterable[Step], at: int) -> frozenset[int]:
-    places = frozenset((at,))
+def _sequence(steps: Iterable[Step], at: int) -> frozenset[int]:
+    positions = frozenset((at,))
     for step in steps:
-        places = _after(step, places)
-    return places
+        positions = _after(step, positions)
+    return positions
 
 
-def _repeated(step: Step, least: int, most: int, at: int) -> frozenset[int]:
-    reached = new = _along([step] * least, at)
-    for _ in range(most - least):
+def _repeated(step: Step, minimum: int, maximum: int, at: int) -> frozenset[int]:
+    reached = new = _sequence([step] * minimum, at)
+    for _ in range(maximum - minimum):
         new = _after(step, new) - reached
         if not new:
             break

@@ -1,4 +1,4 @@
-"""Parses times and durations as users and Docker's clients write them. Pure."""
+"""Parses times and durations as users and Docker's clients write them. Does no I/O."""
 
 from __future__ import annotations
 
@@ -62,9 +62,9 @@ def parse_rfc3339(text: str, where: str = "time") -> float:
     digits = tail[: len(tail) - len(tail.lstrip("0123456789"))]
     zone = tail[len(digits) :]
     try:
-        moment = datetime.fromisoformat(head + (f".{digits[:6].ljust(6, '0')}" if digits else "") + zone)
+        parsed = datetime.fromisoformat(head + (f".{digits[:6].ljust(6, '0')}" if digits else "") + zone)
     except ValueError:
         raise Invalid(f"{where}: {text!r} is not a time such as 2026-01-02T15:04:05Z") from None
-    if moment.tzinfo is None:
-        moment = moment.replace(tzinfo=UTC)
-    return moment.timestamp()
+    if parsed.tzinfo is None:
+        parsed = parsed.replace(tzinfo=UTC)
+    return parsed.timestamp()

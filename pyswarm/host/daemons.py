@@ -31,10 +31,10 @@ def systemd_runs() -> bool:
 
 def start(config: NodeConfig) -> None:
     """Start the daemons, unless they are running."""
-    _have_group()
+    _ensure_group()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
-        record_registration_problem(config, None)  # delete the registration error that a previous agent left
+        record_registration_problem(config, None)  # clear the registration error of a previous agent
     if config.service_manager != "systemd":
         supervisor.ensure(config.state, config.run)
         return
@@ -45,7 +45,7 @@ def start(config: NodeConfig) -> None:
     _systemctl("enable", "--now", *names)
 
 
-def _have_group() -> None:
+def _ensure_group() -> None:
     """Create the group whose members may use the local socket, if it is missing and the machine allows it."""
     try:
         grp.getgrnam(SOCKET_GROUP)
@@ -59,7 +59,7 @@ def units(config: NodeConfig) -> Mapping[str, str]:
     return {f"pyswarm-{name}.service": _unit(config, name) for name in supervisor.daemons_of(config.role)}
 
 
-def _unit_word(text: str) -> str:
+def _quote_argument(text: str) -> str:
     """Quote one argument of a unit's command line, so that systemd expands nothing in it."""
     for special, plain in (("\\", "\\\\"), ('"', '\\"'), ("%", "%%"), ("$", "$$")):
         text = text.replace(special, plain)
@@ -67,7 +67,7 @@ def _unit_word(text: str) -> str:
 
 
 def _unit(config: NodeConfig, name: str) -> str:
-    python = _unit_word(sys.executable)
+    python = _quote_argument(sys.executable)
     return f"""[Unit]
 Description=pyswarm {name}
 After=network-online.target{" pyswarm-manager.service" if name == "agent" else ""}
@@ -75,8 +75,8 @@ Wants=network-online.target
 StartLimitIntervalSec=0
 
 [Service]
-ExecStartPre={python} -m pyswarm.host.tmpfs {_unit_word(config.run_dir)}
-ExecStart={python} -m {supervisor.MODULES[name]} {_unit_word(config.state_dir)}
+ExecStartPre={python} -m pyswarm.host.tmpfs {_quote_argument(config.run_dir)}
+ExecStart={python} -m {supervisor.MODULES[name]} {_quote_argument(config.state_dir)}
 Restart=always
 RestartSec=100ms
 TimeoutStartSec=infinity
@@ -174,11 +174,11 @@ def watch_startup(config: NodeConfig, seconds: float) -> startup.StartupWatch:
 def wait_until(config: NodeConfig, condition: Callable[[], object], seconds: float) -> str:
     """Wait for `condition` while the daemons make progress. Return "" once it holds, or the reason for giving up."""
     watch = watch_startup(config, seconds)
-    began = time.monotonic()
+    started_at = time.monotonic()
     while not condition():
         if failure := watch.failure():
             return failure
-        time.sleep(poll_pause(time.monotonic() - began))
+        time.sleep(poll_pause(time.monotonic() - started_at))
     return ""
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 SAMPLE_PERIOD = 0.7
 """Seconds between two samples. Not a divisor of the daemons' timer periods, so samples do not keep hitting those."""
-LONGEST_GAP = 10.0
+MAX_GAP = 10.0
 """The most seconds that one sample can add to the idle time. A longer gap between samples means that the waiting
 process itself was stalled."""
 BUSY_FACTOR = 20
@@ -33,13 +33,13 @@ class IdleDeadline:
         self._busy = busy
         self._clock = clock
         self._left = seconds
-        self._began = self._sampled = clock()
-        self._latest = self._began + BUSY_FACTOR * seconds
+        self._started_at = self._sampled = clock()
+        self._latest = self._started_at + BUSY_FACTOR * seconds
 
     @property
     def elapsed(self) -> float:
         """Seconds since the wait began, busy or idle."""
-        return self._clock() - self._began
+        return self._clock() - self._started_at
 
     def expired(self) -> bool:
         now = self._clock()
@@ -47,8 +47,8 @@ class IdleDeadline:
         if self._left > 0 and gap >= SAMPLE_PERIOD:
             self._sampled = now
             if not self._busy():
-                self._left -= min(gap, LONGEST_GAP)
-        return self._left <= 0 or now >= max(self._latest, self._began + SAMPLE_PERIOD)
+                self._left -= min(gap, MAX_GAP)
+        return self._left <= 0 or now >= max(self._latest, self._started_at + SAMPLE_PERIOD)
 
 
 def any_busy(pids: Iterable[int]) -> bool:

@@ -1,4 +1,4 @@
-"""Releases of the programs that pyswarm uses which have serious bugs, and must not be used. Pure."""
+"""Releases of the programs that pyswarm uses which have serious bugs, and must not be used. Does no I/O."""
 
 from __future__ import annotations
 

@@ -38,8 +38,8 @@ def raise_file_limit() -> None:
     manager one per client, authenticated or not."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):
-        most = max(hard, int(Path("/proc/sys/fs/nr_open").read_text()))
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        ceiling = max(hard, int(Path("/proc/sys/fs/nr_open").read_text()))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (ceiling, ceiling))
         return
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 

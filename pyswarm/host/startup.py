@@ -15,7 +15,7 @@ from pathlib import Path
 from pyswarm.host import supervisor
 from pyswarm.host.deadline import IdleDeadline, any_busy
 
-MOST_CRASHES = 4
+MAX_CRASHES = 4
 """The number of restarts after which a daemon counts as unable to start."""
 CRASH_CHECK_PERIOD = 2.0
 _LOG_TAIL = 8192
@@ -36,11 +36,11 @@ class StartupWatch:
     def failure(self) -> str:
         """Return why waiting longer is useless, or "". Poll this at least once a second."""
         if name := self.crashing():
-            return f"the {name} exited {MOST_CRASHES} times while starting"
+            return f"the {name} exited {MAX_CRASHES} times while starting"
         return f"gave up after {self.deadline.elapsed:.0f} s" if self.deadline.expired() else ""
 
     def crashing(self) -> str:
-        """Return the name of a daemon that has been restarted `MOST_CRASHES` times during this watch, or ""."""
+        """Return the name of a daemon that has been restarted `MAX_CRASHES` times during this watch, or ""."""
         if time.monotonic() < self._next_check:
             return ""
         self._next_check = time.monotonic() + CRASH_CHECK_PERIOD
@@ -48,7 +48,7 @@ class StartupWatch:
             count = self._restarts(name)
             # A new supervisor counts from zero again.
             earlier = self._earlier_restarts[name] = min(count, self._earlier_restarts.get(name, count))
-            if count - earlier >= MOST_CRASHES:
+            if count - earlier >= MAX_CRASHES:
                 return name
         return ""
 

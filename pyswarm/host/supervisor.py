@@ -246,9 +246,9 @@ def stop_all(daemons: list[Daemon]) -> None:
 def follow_role(daemons: list[Daemon], state: Path, run: Path) -> None:
     """Stop the daemons that the node's role no longer needs, and add those that it needs now."""
     wanted = _names(state)
-    going = [daemon for daemon in daemons if daemon.name not in wanted]
-    stop_all(going)
-    daemons[:] = [daemon for daemon in daemons if daemon not in going]
+    unwanted = [daemon for daemon in daemons if daemon.name not in wanted]
+    stop_all(unwanted)
+    daemons[:] = [daemon for daemon in daemons if daemon not in unwanted]
     known = {daemon.name for daemon in daemons}
     daemons += [Daemon(name, state, run) for name in wanted if name not in known]
 
@@ -262,7 +262,7 @@ def _names(state: Path) -> list[str]:
     return daemons_of(json.loads((state / "node.json").read_text())["role"])
 
 
-def _noted(number: int, frame: FrameType | None) -> None:
+def _ignore_signal(number: int, frame: FrameType | None) -> None:
     """Do nothing: signals reach the loop through the wake-up descriptor."""
 
 
@@ -275,8 +275,8 @@ def main() -> int:
     read, write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     signal.set_wakeup_fd(write)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, _noted)
-    lock = hold(run / "supervisor.lock")  # last: once it is held, others may send signals
+        signal.signal(number, _ignore_signal)
+    lock = hold(run / "supervisor.lock")  # taken last: once it is held, other processes may send signals
     if lock is None:
         return 0
     daemons = [Daemon(name, state, run) for name in _names(state)]

@@ -54,10 +54,10 @@ def exit_code(run: Callable[[], None]) -> int:
     try:
         run()
     except Exception as error:
-        ours = [leaf for leaf in leaves(error) if isinstance(leaf, PyswarmError)]
-        if len(ours) != len(list(leaves(error))):
+        expected = [leaf for leaf in leaves(error) if isinstance(leaf, PyswarmError)]
+        if len(expected) != len(list(leaves(error))):
             logging.critical("this daemon has failed with an unexpected error", exc_info=error)
-        for leaf in ours:
+        for leaf in expected:
             logging.error("%s", leaf)
         return 1
     return 0

@@ -69,9 +69,13 @@ def _is_server(url: str) -> bool:
     with suppress(ValueError):
         parts = urllib.parse.urlsplit(url)
         plain = url.isascii() and url.isprintable() and not set(url) & set(' "\\')
-        whole = url.rstrip("/") == f"{parts.scheme}://{parts.netloc}"
+        server_only = url.rstrip("/") == f"{parts.scheme}://{parts.netloc}"
         return (
-            plain and whole and parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+            plain
+            and server_only
+            and parts.scheme in ("http", "https")
+            and bool(parts.hostname)
+            and parts.port != 0
         )
     return False
 

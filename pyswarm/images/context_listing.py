@@ -1,6 +1,6 @@
 """The listing of a build context: every file's type, mode, modification time and content digest.
 
-A client and a node compare listings to find the files that must travel, and the node derives its cache keys from one.
+A client and a node compare listings to find the files that must be sent, and the node derives its cache keys from one.
 A listing is compared in parts, so that a small change costs little traffic in a context of any size.
 
 The node keeps a copy of the context, called its mirror. In the protocol that updates it, each list of messages ends
@@ -27,7 +27,7 @@ from typing import Literal, NamedTuple
 
 PARTS = 256
 PART_DIGEST_SIZE = 16
-MOST_ENTRIES = 200_000
+MAX_ENTRIES = 200_000
 """The maximum number of files in a build context that is synchronized incrementally. It is limited because the node
 keeps the listing in memory."""
 FRAME = struct.Struct("!I")
@@ -109,7 +109,7 @@ def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str
     """Return a cache key for a COPY of these sources from `folder` ("" for the root): a digest that changes whenever
     the copied files could differ. As in Docker, modification times do not count.
 
-    If a source leads through a symbolic link or has a rare kind of pattern, the digest covers the whole folder."""
+    If a source leads through a symbolic link or has a complex pattern, the digest covers the whole folder."""
     prefix = f"{folder}/" if folder else ""
     paths = [path for path in listing if path.startswith(prefix)]
     patterns = [_components(source) for source in sources]

@@ -1,4 +1,4 @@
-"""Quote removal and variable expansion in the words of a Dockerfile, by BuildKit's rules. Pure."""
+"""Quote removal and variable expansion in the words of a Dockerfile, by BuildKit's rules. Does no I/O."""
 
 from __future__ import annotations
 
@@ -87,8 +87,8 @@ class _Scanner:
 def _regex(pattern: str) -> str:
     """Translate a shell pattern with `*` and `?` to a regular expression."""
     wildcards = {"*": ".*", "?": "."}
-    pieces: list[str] = re.findall(r"\\.|.", re.sub(r"(?<!\\)\*+", "*", pattern), re.DOTALL)
-    return "(?s)" + "".join(wildcards.get(piece) or re.escape(piece[-1]) for piece in pieces)
+    tokens: list[str] = re.findall(r"\\.|.", re.sub(r"(?<!\\)\*+", "*", pattern), re.DOTALL)
+    return "(?s)" + "".join(wildcards.get(token) or re.escape(token[-1]) for token in tokens)
 
 
 def _trimmed(value: str, operator: str, pattern: str) -> str:

@@ -1,4 +1,4 @@
-"""Split a Dockerfile into instructions, with their flags and here-documents. Pure."""
+"""Split a Dockerfile into instructions, with their flags and here-documents. Does no I/O."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Document:
     name: str
     text: str
     expand: bool
-    """Whether variables are expanded in the text, which is so unless the name is quoted."""
+    """Whether variables are expanded in the text. They are, unless the here-document's name is quoted."""
 
 
 @dataclass(frozen=True, slots=True)

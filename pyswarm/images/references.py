@@ -1,4 +1,4 @@
-"""Parse image references as Docker does: `nginx` is `docker.io/library/nginx:latest`. Pure."""
+"""Parse image references as Docker does: `nginx` is `docker.io/library/nginx:latest`. Does no I/O."""
 
 from __future__ import annotations
 

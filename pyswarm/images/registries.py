@@ -35,7 +35,10 @@ def check(server: str, username: str, password: str) -> None:
     """Check a login at the registry. Raises PermissionDenied or Unavailable."""
     import urllib.error
 
-    from pyswarm.images.registry_http import Credentials, RegistryHost  # slow, and not needed for a deploy
+    from pyswarm.images.registry_http import (  # imported lazily: slow, and not needed for a deploy
+        Credentials,
+        RegistryHost,
+    )
 
     host = serving_host(domain(key(server)))
     local = insecure(host, ())

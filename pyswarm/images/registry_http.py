@@ -26,7 +26,7 @@ from pyswarm.images.access import RegistryAccess, certificate_directory
 
 ANSWER_LIMIT = 4 * 1024 * 1024
 """The most bytes that are read of a response. Registries limit manifests to this size."""
-_ATTEMPTS, _LONGEST_PAUSE = 3, 5.0
+_ATTEMPTS, _MAX_RETRY_AFTER = 3, 5.0
 """Limits for retrying a registry request that got a transient error status (`_TRANSIENT`): the number of attempts, and
 the longest pause in seconds. If the registry asks for a longer pause, the request is not retried."""
 _TRANSIENT = (429, 502, 503, 504)
@@ -215,13 +215,15 @@ class RegistryHost:
         try:
             return self._open(urllib.request.Request(url, method=method, headers={**headers, **known}))
         except urllib.error.HTTPError as error:
-            asker = error.url or url
-            if error.code != 401 or not same_server(url, asker):
+            challenger = error.url or url
+            if error.code != 401 or not same_server(url, challenger):
                 raise
             answer = self._login(challenges(error.headers.get_all("WWW-Authenticate") or ()), scope)
             if not answer:
                 raise
-        request = urllib.request.Request(asker, method=method, headers={**headers, "Authorization": answer})
+        request = urllib.request.Request(
+            challenger, method=method, headers={**headers, "Authorization": answer}
+        )
         found = self._open(request)
         self._granted[scope] = answer
         return found
@@ -231,9 +233,9 @@ class RegistryHost:
             try:
                 return self._open_once(request)
             except urllib.error.HTTPError as error:
-                asked = error.headers.get("Retry-After", "")
-                pause = float(asked) if asked.isdecimal() else attempt / 2
-                if error.code not in _TRANSIENT or pause > _LONGEST_PAUSE:
+                retry_after = error.headers.get("Retry-After", "")
+                pause = float(retry_after) if retry_after.isdecimal() else attempt / 2
+                if error.code not in _TRANSIENT or pause > _MAX_RETRY_AFTER:
                     raise
                 error.close()
             time.sleep(pause)
@@ -251,9 +253,9 @@ class RegistryHost:
 
     def _login(self, offered: Sequence[Challenge], scope: str) -> str:
         """Return the Authorization header for the first challenge that the credentials can answer, or ""."""
-        return next(self._answers(offered, scope), "")
+        return next(self._authorizations(offered, scope), "")
 
-    def _answers(self, offered: Sequence[Challenge], scope: str) -> Iterator[str]:
+    def _authorizations(self, offered: Sequence[Challenge], scope: str) -> Iterator[str]:
         for challenge in offered:
             if challenge.scheme == "basic" and self._credentials.username:
                 yield self._basic()

@@ -28,8 +28,8 @@ class Moments:
         second, zone = text[:19], text[29:]
         try:
             if second != self._second or zone != self._zone:
-                moment = datetime.fromisoformat((second + zone).decode())
-                self._number = int(moment.timestamp())
+                parsed = datetime.fromisoformat((second + zone).decode())
+                self._number = int(parsed.timestamp())
                 self._second, self._zone = second, zone
             return self._number * 1_000_000_000 + int(text[20:29])
         except ValueError:
@@ -38,8 +38,8 @@ class Moments:
 
 def batch(task_id: str, lines: Sequence[bytes]) -> LogMessage:
     """Pack a task's lines into one message."""
-    moments = Moments()
-    first = next((n for line in lines if (n := moments.nanos(line.partition(b" ")[0])) is not None), 0)
+    parser = Moments()
+    first = next((n for line in lines if (n := parser.nanos(line.partition(b" ")[0])) is not None), 0)
     return LogMessage(task_id=task_id, nanos=first, lines=b"\n".join(lines))
 
 
@@ -49,20 +49,20 @@ def texts(lines: bytes) -> Iterator[tuple[bytes, str, bytes]]:
     for line in lines.split(b"\n"):
         fields = line.split(b" ", 3)
         if len(fields) == 4:
-            moment, stream, tag, text = fields
+            timestamp, stream, tag, text = fields
             if stream == b"stdout" or stream == b"stderr":
-                yield moment, stream.decode(), text if tag[:1] == b"P" else text + b"\n"
+                yield timestamp, stream.decode(), text if tag[:1] == b"P" else text + b"\n"
 
 
 async def unpacked(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
     """Split batches into one message per line."""
-    moments = Moments()
+    parser = Moments()
     async for message in messages:
         if not message.lines:
             yield message
             continue
-        for moment, stream, data in texts(message.lines):
-            nanos = moments.nanos(moment)
+        for timestamp, stream, data in texts(message.lines):
+            nanos = parser.nanos(timestamp)
             if nanos is not None:
                 yield replace(message, nanos=nanos, stream=stream, data=data, lines=b"")
 
@@ -79,24 +79,24 @@ class _Run:
     def __post_init__(self) -> None:
         self.lines = self.message.lines.split(b"\n") if self.message.lines else []
 
-    def taken(self, limit: int | None, moments: Moments) -> LogMessage:
+    def taken(self, limit: int | None, parser: Moments) -> LogMessage:
         """Remove and return the batch's lines up to the time `limit`, but at least one line. Without a limit, return
         all lines."""
         start, end = self.at, len(self.lines)
         if limit is not None and end:
-            end = bisect_right(self.lines, limit, start + 1, key=lambda line: _nanos(line, moments))
+            end = bisect_right(self.lines, limit, start + 1, key=lambda line: _nanos(line, parser))
         self.at = end
         if start == 0 and end == len(self.lines):
             return self.message
         return replace(self.message, lines=b"\n".join(self.lines[start:end]))
 
-    def first(self, moments: Moments) -> int:
+    def first(self, parser: Moments) -> int:
         """Return the time of the next line."""
-        return _nanos(self.lines[self.at], moments) if self.at else self.message.nanos
+        return _nanos(self.lines[self.at], parser) if self.at else self.message.nanos
 
 
-def _nanos(line: bytes, moments: Moments) -> int:
-    return moments.nanos(line.partition(b" ")[0]) or 0
+def _nanos(line: bytes, parser: Moments) -> int:
+    return parser.nanos(line.partition(b" ")[0]) or 0
 
 
 async def merged(sources: Sequence[AsyncGenerator[LogMessage]]) -> AsyncGenerator[LogMessage]:
@@ -106,18 +106,18 @@ async def merged(sources: Sequence[AsyncGenerator[LogMessage]]) -> AsyncGenerato
             async for message in messages:
                 yield message
         return
-    moments = Moments()
+    parser = Moments()
     async with contextlib.AsyncExitStack() as stack:
         for source in sources:
             await stack.enter_async_context(contextlib.aclosing(source))
         # Query all sources concurrently, so that unresponsive ones cause one delay rather than one each.
-        firsts = await asyncio.gather(*(anext(source, None) for source in sources))
-        heap = [(m.nanos, index, _Run(m)) for index, m in enumerate(firsts) if m is not None]
+        heads = await asyncio.gather(*(anext(source, None) for source in sources))
+        heap = [(m.nanos, index, _Run(m)) for index, m in enumerate(heads) if m is not None]
         heapq.heapify(heap)
         while heap:
             _, index, run = heapq.heappop(heap)
-            yield run.taken(heap[0][0] if heap else None, moments)
+            yield run.taken(heap[0][0] if heap else None, parser)
             if run.at < len(run.lines):
-                heapq.heappush(heap, (run.first(moments), index, run))
+                heapq.heappush(heap, (run.first(parser), index, run))
             elif (message := await anext(sources[index], None)) is not None:
                 heapq.heappush(heap, (message.nanos, index, _Run(message)))

@@ -1,4 +1,4 @@
-"""Tracks how much of a log has been delivered, so that it can be resumed without repeating lines. Pure."""
+"""Tracks how much of a log has been delivered, so that it can be resumed without repeating lines. Does no I/O."""
 
 from __future__ import annotations
 
@@ -46,11 +46,11 @@ class Position:
         if not self._delivered:
             return self._request
         last: dict[str, int] = {}
-        for (task, stream), (moment, count) in self._delivered.items():
-            last[task] = max(last.get(task, 0), moment)
-            self._repeated[task, stream] = Mark(moment, count)
+        for (task, stream), (nanos, count) in self._delivered.items():
+            last[task] = max(last.get(task, 0), nanos)
+            self._repeated[task, stream] = Mark(nanos, count)
             first = self._first[task, stream]
-            if self._lines[task] == self._request.tail and first.nanos == moment:
+            if self._lines[task] == self._request.tail and first.nanos == nanos:
                 self._tails[task, stream] = first
         since = Mark(min(last.values())).since
         return replace(self._request, since=max(self._request.since, since), tail=-1)
@@ -62,9 +62,9 @@ class Position:
         key = (message.task_id, message.stream)
         if self._before_the_tail(key, message):
             return False
-        moment, count = self._repeated.get(key, Mark())
-        if message.nanos < moment or (message.nanos == moment and count):
-            self._repeated[key] = Mark(moment, count - (message.nanos == moment))
+        nanos, count = self._repeated.get(key, Mark())
+        if message.nanos < nanos or (message.nanos == nanos and count):
+            self._repeated[key] = Mark(nanos, count - (message.nanos == nanos))
             return False
         last = self._delivered.get(key, Mark())
         if message.nanos >= last.nanos:  # otherwise the clock was set back
@@ -83,10 +83,10 @@ class Position:
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False
-        moment, count = self._repeated[key]
+        nanos, count = self._repeated[key]
         if message.data == first.data:
-            self._repeated[key] = Mark(moment, max(0, count - 1))
+            self._repeated[key] = Mark(nanos, max(0, count - 1))
             return True
         if count == self._delivered[key].number:
-            self._repeated[key] = Mark(moment + 1)
+            self._repeated[key] = Mark(nanos + 1)
         return False

@@ -73,11 +73,11 @@ async def ask(
 
 
 async def ask_streaming(
-    client: Client, asked: NodeRequest[Answer], write: Callable[[bytes], object], *, node: str = ""
+    client: Client, request: NodeRequest[Answer], write: Callable[[bytes], object], *, node: str = ""
 ) -> Answer:
     """Send a command to a node's agent like `ask`, for a command that streams data before its result. Each chunk is
     passed to `write`."""
-    async with aclosing(_replies(client, asked.command(node))) as replies:
+    async with aclosing(_replies(client, request.command(node))) as replies:
         async for reply in replies:
             if reply.kind == "data":
                 write(reply.data)
@@ -88,7 +88,7 @@ async def ask_streaming(
 
 async def converse(
     client: Client,
-    asked: NodeRequest[Answer],
+    request: NodeRequest[Answer],
     dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],
     *,
     node: str = "",
@@ -104,7 +104,7 @@ async def converse(
     received: asyncio.Queue[bytes] = asyncio.Queue()
     outgoing: asyncio.Queue[bytes | None] = asyncio.Queue(2)
 
-    async def speak() -> None:
+    async def send_input() -> None:
         async with aclosing(dialogue(received.get)) as messages:
             async for message in messages:
                 await outgoing.put(message)
@@ -114,8 +114,8 @@ async def converse(
         while (message := await outgoing.get()) is not None:
             yield message
 
-    async def listen() -> Answer:
-        async with aclosing(_replies(client, asked.command(node, eof=False), data())) as replies:
+    async def read_output() -> Answer:
+        async with aclosing(_replies(client, request.command(node, eof=False), data())) as replies:
             async for reply in replies:
                 if reply.kind == "data":
                     received.put_nowait(reply.data)
@@ -125,11 +125,11 @@ async def converse(
                     return json.loads(reply.text)
         raise AssertionError("every reply stream ends with a result or an error")
 
-    async with run_concurrently(listen(), speak()) as (listening, speaking):
-        await until_first(listening, speaking)
-        if not listening.done():
-            speaking.result()
-        return await listening
+    async with run_concurrently(read_output(), send_input()) as (reading, sending):
+        await until_first(reading, sending)
+        if not reading.done():
+            sending.result()
+        return await reading
 
 
 async def removal(client: Client, tasks: Iterable[Task]) -> None:
@@ -151,16 +151,16 @@ async def removal(client: Client, tasks: Iterable[Task]) -> None:
 async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> AsyncGenerator[bytes]:
     """Stream the data that a node's agent responds with. Raises the agent's error."""
     async with aclosing(_data(client, _command(node, asked))) as data:
-        async for piece in data:
-            yield piece
+        async for chunk in data:
+            yield chunk
 
 
 async def named_pieces(
-    client: Client, asked: NodeRequest[Any], *, node: str = ""
+    client: Client, request: NodeRequest[Any], *, node: str = ""
 ) -> AsyncGenerator[tuple[str, bytes]]:
     """Stream the data that a node's agent responds with, as (name, chunk) pairs. The name says which file or part the
     chunk belongs to."""
-    async with aclosing(_replies(client, _command(node, asked))) as replies:
+    async with aclosing(_replies(client, _command(node, request))) as replies:
         async for reply in replies:
             if reply.kind == "data":
                 yield reply.text, reply.data
@@ -171,8 +171,8 @@ async def receive(
 ) -> None:
     """Pass each chunk of the data that a node's agent responds with to `write`. Raises the agent's error."""
     async with aclosing(_data(client, _command(node, verb, args))) as data:
-        async for piece in data:
-            write(piece)
+        async for chunk in data:
+            write(chunk)
 
 
 async def _data(client: Client, command: NodeCommand) -> AsyncGenerator[bytes]:
@@ -183,11 +183,11 @@ async def _data(client: Client, command: NodeCommand) -> AsyncGenerator[bytes]:
 
 
 def _command(
-    node: str, asked: NodeRequest[Any] | str, args: Mapping[str, Any] | None = None, *, eof: bool = True
+    node: str, request: NodeRequest[Any] | str, args: Mapping[str, Any] | None = None, *, eof: bool = True
 ) -> NodeCommand:
-    if isinstance(asked, str):
-        return NodeCommand(node=node, verb=asked, args=json.dumps(args), eof=eof)
-    return asked.command(node, eof=eof)
+    if isinstance(request, str):
+        return NodeCommand(node=node, verb=request, args=json.dumps(args), eof=eof)
+    return request.command(node, eof=eof)
 
 
 async def _replies(
@@ -198,8 +198,8 @@ async def _replies(
     async def inputs() -> AsyncIterator[NodeCommand]:
         yield command
         if data is not None:
-            async for piece in data:
-                yield NodeCommand(data=piece)
+            async for chunk in data:
+                yield NodeCommand(data=chunk)
             yield NodeCommand(eof=True)
 
     async with aclosing(client.command(inputs())) as replies:

@@ -33,12 +33,12 @@ class Session:
     def __init__(self) -> None:
         self._inputs: asyncio.Queue[ExecInputMessage] = asyncio.Queue(64)
         self._size = (0, 0)
-        self._begun = False
+        self._started = False
 
     async def resize(self, rows: int, cols: int) -> None:
         """Resize the terminal. Before the process starts, this sets its initial size."""
         self._size = (rows, cols)
-        if self._begun:
+        if self._started:
             await self._inputs.put(ExecInputMessage(kind="resize", data=f"{rows}x{cols}".encode()))
 
     async def talk(
@@ -46,19 +46,19 @@ class Session:
     ) -> int:
         """Connect the user to the process that `start` describes, and return its exit code. Typing the `keys` detaches,
         leaves the process running and returns 0."""
-        feeding = [self._feed(connection, keys)] if start.stdin else []
+        feeders = [self._feed(connection, keys)] if start.stdin else []
         try:
-            async with run_concurrently(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
+            async with run_concurrently(*feeders), aclosing(manager.exec(self._messages(start))) as messages:
                 async for message in messages:
                     if message.kind == "exit":
                         return int(message.data or b"0")
                     await connection.write(message.kind, message.data)
             return 0
         finally:
-            self._begun = False
+            self._started = False
 
     async def _messages(self, start: ExecStart) -> AsyncIterator[ExecInputMessage]:
-        self._begun = True
+        self._started = True
         rows, cols = self._size
         sized = replace(start, rows=rows or start.rows, cols=cols or start.cols)
         yield ExecInputMessage(start=sized, kind="start")

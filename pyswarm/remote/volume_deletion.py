@@ -1,4 +1,4 @@
-"""The one place through which every client deletes volumes: the command line, the web UI and the Engine API.
+"""Deletes volumes for every client: the command line, the web UI and the Engine API.
 
 The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted. This
 module adds what neither of them knows: which node holds the only copy, which volumes a service will mount again, and
@@ -57,7 +57,7 @@ async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
 
 
 async def remove_anonymous(client: Client, names: Iterable[str], node: str) -> None:
-    """Delete the anonymous volumes of removed containers, as `-v` asks. Those that are still in use stay."""
+    """Delete the anonymous volumes of removed containers, as `-v` requests. Volumes that are still in use are kept."""
     in_use = mounted_names(await client.services())
     for name in sorted(names):
         if not in_use(name):
@@ -99,19 +99,19 @@ class PrunePlan:
 
 async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "") -> PrunePlan:
     """Find the unused anonymous volumes that pass the filters, and with `named` the named ones too. `on` limits this
-    to one node. A volume whose home node is unreachable stays."""
+    to one node. A volume whose home node is unreachable is kept."""
     all_nodes = await client.nodes()
     nodes = [node for node in all_nodes if node.status.state == NodeState.READY and on in ("", node.id)]
-    spared = {node.id for node in all_nodes} - {node.id for node in nodes}
+    skipped_nodes = {node.id for node in all_nodes} - {node.id for node in nodes}
     rows = [await node_client.ask(client, ListVolumes(), node=node.id) for node in nodes]
     records = [
         each
         for each in await client.volumes([("dangling", "true")])
-        if each.node_id not in spared
+        if each.node_id not in skipped_nodes
         and (named or ANONYMOUS in each.spec.labels)
         and chosen.takes(each.spec.labels, 0)
     ]
-    doomed = {each.spec.name for each in records}
+    to_delete = {each.spec.name for each in records}
     known = {each.spec.name for each in await client.volumes()}
     in_use = mounted_names(await client.services())
     plans: list[NodePrune] = []
@@ -125,7 +125,7 @@ async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "
             and chosen.takes(row["Labels"], 0)
         }
         names = frozenset(row["Name"] for row in listed)
-        delete = names & (doomed | unknown)
+        delete = names & (to_delete | unknown)
         plans.append(NodePrune(node=node, delete=delete, keep=names - delete))
     return PrunePlan(records=records, nodes=plans)
 
@@ -145,8 +145,8 @@ async def carry_out(
     for each in plan.nodes:
         if only := sorted(each.delete.difference(needed)):
             # Agents of 0.2.0 ignore `only`, and delete everything that is not in `keep`.
-            asked = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
-            done = await node_client.ask(client, asked, node=each.node.id)
+            request = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
+            done = await node_client.ask(client, request, node=each.node.id)
             deleted += done["deleted"]
             reclaimed += done["reclaimed"]
     return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}

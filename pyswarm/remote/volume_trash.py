@@ -40,11 +40,11 @@ class TrashedVolume:
 
 async def list_trash(client: Client) -> tuple[list[TrashedVolume], list[str]]:
     """Return the entries of all nodes, newest first, and the names of the nodes that could not be asked."""
-    turns, entries, unreachable = asyncio.Semaphore(AT_ONCE), list[TrashedVolume](), list[str]()
+    semaphore, entries, unreachable = asyncio.Semaphore(AT_ONCE), list[TrashedVolume](), list[str]()
 
     async def ask(node: Node) -> None:
         try:
-            async with turns:
+            async with semaphore:
                 rows = await node_client.ask(client, ListTrash(), node=node.id)
         except PermissionDenied:
             raise

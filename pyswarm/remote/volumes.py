@@ -52,18 +52,21 @@ class Copy:
 
 async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Copy]:
     """Return the copies of these volumes (or of all named volumes) on reachable nodes, sorted by volume and node."""
-    turns = asyncio.Semaphore(AT_ONCE)
+    semaphore = asyncio.Semaphore(AT_ONCE)
 
     async def of(node: Node) -> Sequence[Copy]:
-        async with turns:
+        async with semaphore:
             try:
                 rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
-            except PyswarmError:  # the node is older, or has just gone down
+            except PyswarmError:  # the node runs an older version, or has just gone down
                 return ()
         return [copy_from_row(node, row) for row in rows]
 
     found = await asyncio.gather(*map(of, await node_client.ready(client)))
-    return sorted((c for some in found for c in some), key=lambda c: (c.volume, c.node.description.hostname))
+    return sorted(
+        (c for node_copies in found for c in node_copies),
+        key=lambda c: (c.volume, c.node.description.hostname),
+    )
 
 
 async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
@@ -71,8 +74,10 @@ async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy
     if not volumes:
         return ()
     copies = await copies_of(client, [each.spec.name for each in volumes])
-    away = {node.id: node for node in await client.nodes() if node.status.state != NodeState.READY}
-    lost = [Copy(volume=v.spec.name, node=away[v.node_id]) for v in volumes if v.node_id in away]
+    unreachable = {node.id: node for node in await client.nodes() if node.status.state != NodeState.READY}
+    lost = [
+        Copy(volume=v.spec.name, node=unreachable[v.node_id]) for v in volumes if v.node_id in unreachable
+    ]
     return [*lost, *copies]
 
 
@@ -91,20 +96,24 @@ def copy_from_row(node: Node, row: Mapping[str, Any]) -> Copy:
 async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
     """Wait for the volume's current move or restore, and report each phase to `say`. Raises Conflict if it fails or is
     superseded."""
-    asked, now, phase = volume.move, volume, ""
-    if asked is None:
+    requested, current, phase = volume.move, volume, ""
+    if requested is None:
         return
-    while now.move is not None and now.move.since == asked.since:
-        if now.move.phase != phase:
-            say(phase := now.move.phase)
+    while current.move is not None and current.move.since == requested.since:
+        if current.move.phase != phase:
+            say(phase := current.move.phase)
         await client.wait_for_change(("type", "volume"))
-        now = await client.get(Volume, now.id)
-    if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
-        name = f"volume {now.spec.name}"
-        why = f"another change to the volume interrupted it; see `pyswarm why {now.spec.name}`"
-        if failure := move_failure(now):
-            why = failure.argument("detail") if failure.argument("volume") == now.spec.name else failure.text
-        raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'was not moved'}: {why}")
+        current = await client.get(Volume, current.id)
+    if current.trouble or current.move is not None or current.node_id != requested.to or current.started_from:
+        name = f"volume {current.spec.name}"
+        why = f"another change to the volume interrupted it; see `pyswarm why {current.spec.name}`"
+        if failure := move_failure(current):
+            why = (
+                failure.argument("detail")
+                if failure.argument("volume") == current.spec.name
+                else failure.text
+            )
+        raise Conflict(f"{name} {'was not restored' if requested.snapshot else 'was not moved'}: {why}")
 
 
 if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker

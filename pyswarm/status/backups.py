@@ -1,4 +1,4 @@
-"""Choose the backup to restore, for one volume or for a consistency group. Pure."""
+"""Choose the backup to restore, for one volume or for a consistency group. Does no I/O."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: st
     if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):
         return {name: own[-1] for name, own in backups.items()}  # 0.2.0 backed up each volume separately
     chosen = choose_backup(complete if wanted == LATEST and complete else backups[named], wanted)
-    if lacking := [name for name, own in by_time.items() if chosen["time"] not in own]:
+    if missing := [name for name, own in by_time.items() if chosen["time"] not in own]:
         raise NotFound(
-            f"{', '.join(lacking)} has no backup from the same moment as backup {chosen['id'][:8]} of "
+            f"{', '.join(missing)} has no backup from the same moment as backup {chosen['id'][:8]} of "
             f"{named}: choose another backup, or restore only this volume with `pyswarm volume restore "
             f"--only {named}`"
         )

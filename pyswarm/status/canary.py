@@ -16,9 +16,9 @@ MAX_WEIGHT = 256
 def current(service: Service) -> Canary | None:
     """Return the service's canary settings while its update is in the canary phase."""
     status = service.update_status
-    goes_on = status is None or status.state == "updating"  # None: the spec has just changed again
+    updating = status is None or status.state == "updating"  # None: the spec has just changed again
     return (
-        service.spec.canary if service.in_canary and goes_on and service.previous_spec is not None else None
+        service.spec.canary if service.in_canary and updating and service.previous_spec is not None else None
     )
 
 
@@ -31,11 +31,11 @@ def versions(service: Service, tasks: Iterable[Task]) -> tuple[list[Task], list[
 def weights(share: float, new: int, old: int) -> tuple[int, int]:
     """Return the weight of one new task and of one old task, so that the `new` tasks together get `share` of the
     requests. `new` and `old` are numbers of tasks."""
-    each_new, each_old = share / new, (1 - share) / old
-    ratio = min(each_new, each_old) / max(each_new, each_old)
+    new_share, old_share = share / new, (1 - share) / old
+    ratio = min(new_share, old_share) / max(new_share, old_share)
     low = max(1, int(MAX_WEIGHT * ratio))
     high = min(MAX_WEIGHT, round(low / ratio))
-    return (low, high) if each_new <= each_old else (high, low)
+    return (low, high) if new_share <= old_share else (high, low)
 
 
 def percent(share: float) -> str:

@@ -49,7 +49,7 @@ def described(task: Task | None, now: float, *, by_hand: bool = False, again: bo
     status = task.status if task is not None else TaskStatus()
     match state(task, by_hand=by_hand, again=again):
         case "running" | "paused" as what:
-            return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_aside(status, what)}"
+            return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_status_suffix(status, what)}"
         case "exited":
             return f"Exited ({status.exit_code or 0}) {_ended(status, now)} ago"
         case "restarting":
@@ -60,8 +60,8 @@ def described(task: Task | None, now: float, *, by_hand: bool = False, again: bo
             return "Created"
 
 
-def _aside(status: TaskStatus, what: State) -> str:
-    if what == "paused":
+def _status_suffix(status: TaskStatus, current: State) -> str:
+    if current == "paused":
         return " (Paused)"
     return {"": "", "starting": " (health: starting)"}.get(status.health, f" ({status.health})")
 

@@ -30,7 +30,9 @@ def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
                 continue
             if "{{" not in mount.source:
                 names.add(mount.source)
-            elif ".Task.ID" not in mount.source and ".Task.Name" not in mount.source:  # never mounted again
+            elif (
+                ".Task.ID" not in mount.source and ".Task.Name" not in mount.source
+            ):  # a per-task volume is never mounted again
                 patterns.append(re.compile(".+".join(map(re.escape, _ACTION.split(mount.source)))))
     return lambda name: name in names or any(pattern.fullmatch(name) for pattern in patterns)
 
@@ -73,12 +75,12 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
 def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
     """Resolve a host name that several nodes share to the id of the node that is down. Such a record is left behind
     when a machine joins again. Any other `ref` is returned unchanged. Raises Conflict if the name stays ambiguous."""
-    namesakes = [node for node in nodes if (node.spec.name or node.description.hostname) == ref]
-    if len(namesakes) < 2:
+    same_name = [node for node in nodes if (node.spec.name or node.description.hostname) == ref]
+    if len(same_name) < 2:
         return ref
-    down = [node.id for node in namesakes if node.status.state == NodeState.DOWN]
+    down = [node.id for node in same_name if node.status.state == NodeState.DOWN]
     if len(down) != 1:
-        raise Conflict(f"node {ref} is ambiguous ({len(namesakes)} matches found): use the id")
+        raise Conflict(f"node {ref} is ambiguous ({len(same_name)} matches found): use the id")
     return down[0]
 
 

@@ -51,7 +51,7 @@ class Answer:
     """The sentences of the diagnosis, the most important first."""
     todo: tuple[str, ...] = ()
     """What the user can do about the problem."""
-    log_task_id: str = ""
+    log_of: str = ""
     """The id of the task whose last log lines have the details; "" for none."""
     of_data: tuple[str, ...] = ()
     """The sentences of `said` that describe a volume failover."""
@@ -60,7 +60,7 @@ class Answer:
     @property
     def summary(self) -> str:
         """Return a short form: the first two sentences, and any about a volume failover."""
-        return " ".join(text for place, text in enumerate(self.said) if place < 2 or text in self.of_data)
+        return " ".join(text for index, text in enumerate(self.said) if index < 2 or text in self.of_data)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,15 +114,15 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     notice = (f"Its last update failed and was undone: {state.notice}.",) if state.notice else ()
     if state.healthy:
         skipped = map(_sentence, notes_on_sockets(cluster.known.nodes.values(), [found]))
-        said = (
+        sentences = (
             _healthy(found, progress, cluster),
             *notice,
             *skipped,
             *_recent_failures(failed, cluster),
             *data,
         )
-        return Answer(about=name, well=True, said=said, of_data=data, health=state)
-    said = (
+        return Answer(about=name, well=True, said=sentences, of_data=data, health=state)
+    sentences = (
         *_shortfall(found, progress, state, cluster),
         *data,
         *_attempts(failed, tasks, cluster),
@@ -139,9 +139,9 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     return Answer(
         about=name,
         well=False,
-        said=said,
+        said=sentences,
         todo=tuple(filter(None, todo)) or (f"Follow its progress with `pyswarm service ps {name}`.",),
-        log_task_id=last.id if last is not None and last.status.container_id else "",
+        log_of=last.id if last is not None and last.status.container_id else "",
         of_data=data,
         health=state,
     )
@@ -170,12 +170,12 @@ def _failure(task: Task, cluster: Cluster) -> str:
 def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
     """Yield sentences that say how many of the service's tasks are missing and for how long, followed by one sentence
     per reason, however many tasks share it."""
-    lasting = f", for {_duration(cluster.now - state.since)}" if state.since else ""
+    duration = f", for {_duration(cluster.now - state.since)}" if state.since else ""
     if found.spec.cron is not None:
-        yield f"The scheduled job is failing{lasting}."
+        yield f"The scheduled job is failing{duration}."
         yield from map(_sentence, state.reasons)
         return
-    yield f"{progress.running} of {progress.desired} {progress.verb}{lasting}."
+    yield f"{progress.running} of {progress.desired} {progress.verb}{duration}."
     by_reason: dict[str, list[str]] = {}
     for each in progress.lagging:
         if each.reason:
@@ -233,18 +233,18 @@ def task(found: Task, cluster: Cluster) -> Answer:
     host, state = cluster.host(found.node_id), health.of_task(found, cluster.known.node(found.node_id))
     why = state.reasons[0] if state.reasons else None
     if why is not None and why.code == Code.NODE_DOWN:
-        said = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
+        sentences = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
         return Answer(
-            about=name, well=False, said=(said,), todo=(f"Run `pyswarm why {host}`.",), health=state
+            about=name, well=False, said=(sentences,), todo=(f"Run `pyswarm why {host}`.",), health=state
         )
-    said = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
-    said += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
+    sentences = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
+    sentences += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
     return Answer(
         about=name,
         well=state.healthy,
-        said=(f"{said}: {why}." if why else f"{said}.",),
+        said=(f"{sentences}: {why}." if why else f"{sentences}.",),
         todo=tuple(filter(None, (advice(why, name=found.service_name),))),
-        log_task_id=found.id if not state.healthy and status.container_id else "",
+        log_of=found.id if not state.healthy and status.container_id else "",
         health=state,
     )
 
@@ -255,32 +255,34 @@ def task(found: Task, cluster: Cluster) -> Answer:
 def node(found: Node, cluster: Cluster) -> Answer:
     name, status, state = found.description.hostname, found.status, health.of_node(found)
     tasks = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
-    namesakes = sum(each.description.hostname == name for each in cluster.known.nodes.values())
-    ref = found.id if namesakes > 1 else name
-    said: list[str] = []
+    same_name = sum(each.description.hostname == name for each in cluster.known.nodes.values())
+    ref = found.id if same_name > 1 else name
+    sentences: list[str] = []
     todo: list[str] = []
     if status.state != NodeState.READY:
         why = f": {status.message}" if status.message else ""
-        said.append(f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}.")
+        sentences.append(
+            f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}."
+        )
         todo.append(
             f"Run `pyswarm start` and `pyswarm doctor` on {name}. "
             f"If it is gone permanently, run `pyswarm node rm --force {ref}`."
         )
         known = cluster.known
-        at_stake = removal_warnings(
+        volume_warnings = removal_warnings(
             found, list(known.nodes.values()), cluster.volumes, list(known.services.values())
         )
-        said += [f"{each}." for each in at_stake]
-    said += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
+        sentences += [f"{each}." for each in volume_warnings]
+    sentences += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
     for finding in found.description.findings:
-        said.append(_sentence(finding.text))
+        sentences.append(_sentence(finding.text))
         todo.append(finding.remedy)
     if found.spec.availability != "active":
-        said.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
+        sentences.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
         todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
-    said.append(f"{'Healthy: it' if state.healthy else 'It'} has {_count(len(tasks), 'task')}.")
+    sentences.append(f"{'Healthy: it' if state.healthy else 'It'} has {_count(len(tasks), 'task')}.")
     return Answer(
-        about=name, well=state.healthy, said=tuple(said), todo=tuple(filter(None, todo)), health=state
+        about=name, well=state.healthy, said=tuple(sentences), todo=tuple(filter(None, todo)), health=state
     )
 
 
@@ -306,14 +308,14 @@ def repository(found: GitSource) -> Answer:
     if not found.settings.follow or found.paused or not (found.trouble or found.failure):
         return Answer(about=name, well=True, said=(f"The stack is deployed from {url}.",))
     if found.trouble:
-        said, todo = (
+        sentences, todo = (
             f"The stack cannot follow its repository: {found.trouble}",
             "The managers try again at their next check of the repository.",
         )
     else:
-        said = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
+        sentences = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
         todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
-    return Answer(about=name, well=False, said=(_sentence(said),), todo=(todo,))
+    return Answer(about=name, well=False, said=(_sentence(sentences),), todo=(todo,))
 
 
 def _waits_for_others(answer: Answer) -> bool:
@@ -345,14 +347,18 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
 def domain(found: Domain, cluster: Cluster) -> Answer:
     """Diagnose a domain. It counts as healthy even if its service has no task, because the service's own diagnosis says
     whether that is a problem."""
-    said = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
-    said = said or [f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."]
+    sentences = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
+    sentences = sentences or [
+        f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."
+    ]
     if found.not_after > cluster.now:
-        said.append(
+        sentences.append(
             f"Its certificate ({domains.certificate(found)}) expires {domains.expiry(found, cluster.now)}."
         )
     todo = tuple(filter(None, (domains.remedy(found, cluster.now),)))
-    return Answer(about=found.address, well=not domains.needs_attention(found), said=tuple(said), todo=todo)
+    return Answer(
+        about=found.address, well=not domains.needs_attention(found), said=tuple(sentences), todo=todo
+    )
 
 
 # ---------------------------------------------------------------------------------------------- volumes
@@ -366,26 +372,26 @@ _FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
 def volume(found: Volume, cluster: Cluster) -> Answer:
     name, failed, state = found.spec.name, failures(found), health.of_volume(found, cluster.now)
     home_lost = lost(cluster.known.node(found.node_id))
-    said = [
+    sentences = [
         f"{_FAILURE_INTRO.get(why.code, f'Its last {kind} failed')}: {why}." for kind, why in failed.items()
     ]
-    said += [f"Its {kind} is overdue." for kind in late(found, cluster.now) if kind not in failed]
+    sentences += [f"Its {kind} is overdue." for kind in late(found, cluster.now) if kind not in failed]
     if found.removed_home is not None and found.removed_home.id == found.node_id:
-        said.append(f"Its data is on {found.removed_home.hostname}, which was removed from the cluster.")
+        sentences.append(f"Its data is on {found.removed_home.hostname}, which was removed from the cluster.")
     elif found.node_id:
-        said.append(
+        sentences.append(
             f"Its data is on {cluster.host(found.node_id)}{', which is unreachable' if home_lost else ''}."
         )
     if found.move is not None:
         elapsed = _duration(cluster.now - found.move.since)
-        said.append(
+        sentences.append(
             f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.phase}."
         )
-    for kind, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
-        if moment and not (kind == "copy" and home_lost):
-            said.append(f"Its newest {kind} is from {cluster.ago(moment)}.")
+    for kind, when in (("copy", copied_at(found)), ("backup", found.backups.at)):
+        if when and not (kind == "copy" and home_lost):
+            sentences.append(f"Its newest {kind} is from {cluster.ago(when)}.")
     data = tuple(_failover(found, cluster))
-    said += [*_freeze_cost(found, cluster), *data]
+    sentences += [*_freeze_cost(found, cluster), *data]
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
         "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
@@ -398,7 +404,7 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     return Answer(
         about=name,
         well=state.healthy,
-        said=tuple(said)
+        said=tuple(sentences)
         or (
             "The volume has no home node: either each node has its own volume, or no task has written to it.",
         ),

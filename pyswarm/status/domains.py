@@ -32,19 +32,19 @@ def problem(domain: Domain) -> str:
 
 def remedy(domain: Domain, now: float) -> str:
     """Return what to do about a domain that needs attention, and when the cluster tries again by itself."""
-    said = [advice(*domain.reasons, name=domain.host)]
+    sentences = [advice(*domain.reasons, name=domain.host)]
     if domain.tls == "acme" and domain.attempt_failed and domain.renew_at > now:
         when = _relative(domain.renew_at, now)
-        said.append(f"The next attempt is {when}; `pyswarm domain renew {domain.host}` starts it now.")
-    return " ".join(filter(None, said))
+        sentences.append(f"The next attempt is {when}; `pyswarm domain renew {domain.host}` starts it now.")
+    return " ".join(filter(None, sentences))
 
 
-def utc(moment: float) -> str:
+def utc(timestamp: float) -> str:
     """Format a time in UTC, for stored messages, in which a relative time would go stale."""
-    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(moment))
+    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(timestamp))
 
 
-def _relative(moment: float, now: float) -> str:
-    days = abs(moment - now) / 86_400
-    span = f"{days:.0f} days" if days >= 2 else human.duration(abs(moment - now)).lower()
-    return f"in {span}" if moment > now else f"{span} ago"
+def _relative(timestamp: float, now: float) -> str:
+    days = abs(timestamp - now) / 86_400
+    span = f"{days:.0f} days" if days >= 2 else human.duration(abs(timestamp - now)).lower()
+    return f"in {span}" if timestamp > now else f"{span} ago"

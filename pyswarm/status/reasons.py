@@ -27,14 +27,14 @@ from pyswarm.status.codes import Code
 
 def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:
     """Create a reason and render its text. Arguments are stored as strings; empty ones are left out."""
-    made = Reason(
+    result = Reason(
         code=code.value,
         arguments=tuple(
             Argument(name=name, value=str(value)) for name, value in sorted(arguments.items()) if value != ""
         ),
         causes=tuple(filter(None, causes)),
     )
-    return replace(made, text=wording.text(made))
+    return replace(result, text=wording.text(result))
 
 
 def no_suitable_node(refusals: Mapping[Reason, int]) -> Reason:

@@ -29,14 +29,14 @@ def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
     return stored if stored is not None and stored.text == text else parse(text)
 
 
-def _made(code: Code, text: str, *causes: Reason, **arguments: str | None) -> Reason:
+def _reason(code: Code, text: str, *causes: Reason, **arguments: str | None) -> Reason:
     named = tuple(Argument(name=name, value=value) for name, value in sorted(arguments.items()) if value)
     return Reason(code=code.value, arguments=named, causes=causes, text=text)
 
 
 def other(text: str) -> Reason:
     """Wrap an unrecognized sentence in a generic error reason, on which no decision depends."""
-    return _made(Code.ERROR, text, detail=text)
+    return _reason(Code.ERROR, text, detail=text)
 
 
 def _match(text: str, patterns: _Patterns, parse_cause: Parser = other) -> Reason | None:
@@ -45,7 +45,7 @@ def _match(text: str, patterns: _Patterns, parse_cause: Parser = other) -> Reaso
         if found := re.fullmatch(pattern, text, re.DOTALL):
             arguments = found.groupdict()
             cause = arguments.pop("cause", None)
-            return _made(code, text, *([parse_cause(cause)] if cause else []), **arguments)
+            return _reason(code, text, *([parse_cause(cause)] if cause else []), **arguments)
     return None
 
 
@@ -93,10 +93,10 @@ def _refusal(text: str) -> Reason:
 def task_error(text: str) -> Reason:
     if found := _NO_NODE.fullmatch(text):
         refusals = re.split(r"(?:^|, )\d+ ", found["refusals"] or "")[1:]
-        return _made(Code.NO_SUITABLE_NODE, text, *map(_refusal, refusals))
+        return _reason(Code.NO_SUITABLE_NODE, text, *map(_refusal, refusals))
     if known := _match(text, _TASK_ERRORS, _refusal):
         return known
-    return _made(
+    return _reason(
         external.pull_error(text) if _PULL.match(text) else external.start_error(text), text, detail=text
     )
 
@@ -114,7 +114,7 @@ _DEPENDENCIES: _Patterns = (
 def dependencies(text: str) -> Reason:
     parts = text.removeprefix("waiting for ").split(", ")
     causes = (_match(part, _DEPENDENCIES) or other(part) for part in parts)
-    return _made(Code.WAITING_FOR_DEPENDENCIES, text, *causes)
+    return _reason(Code.WAITING_FOR_DEPENDENCIES, text, *causes)
 
 
 # ---------------------------------------------------------------------------------------------- updates
@@ -155,7 +155,7 @@ def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
     if status.message == "".join(each.text for each in stored if each is not None):
         return stored
     text, mark, note = status.message.partition(_STOP_FIRST)
-    stop_first = _made(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
+    stop_first = _reason(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
     return current(status.reason, text, _update), stop_first
 
 
@@ -168,11 +168,11 @@ def move_failure(text: str) -> Reason:
 
 def copy_failure(text: str) -> Reason:
     missing = r"(?P<count>\d+) of its copies (?:is|are) missing: no other node can take its services"
-    return _match(text, ((Code.COPIES_MISSING, missing),)) or _made(Code.COPY_FAILED, text, detail=text)
+    return _match(text, ((Code.COPIES_MISSING, missing),)) or _reason(Code.COPY_FAILED, text, detail=text)
 
 
 def backup_failure(text: str) -> Reason:
-    return _made(Code.BACKUP_FAILED, text, detail=text)
+    return _reason(Code.BACKUP_FAILED, text, detail=text)
 
 
 # ---------------------------------------------------------------------------------------------- redirects

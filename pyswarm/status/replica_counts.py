@@ -21,19 +21,19 @@ class ServiceCounts:
 
 def count_tasks(service: Service, tasks: Sequence[Task]) -> ServiceCounts:
     """Return the counts that `service ls` shows, given the service's own tasks."""
-    mode, mine = service.spec.mode, of_service(service, tasks)
-    up = sum(running(task) and wanted(task) for task in mine)
+    mode, own_tasks = service.spec.mode, of_service(service, tasks)
+    up = sum(running(task) and wanted(task) for task in own_tasks)
     if is_job(service):
-        completed = sum(map(_complete, mine))
-        left = sum(wanted(task) and not _complete(task) for task in mine)
+        completed = sum(map(_complete, own_tasks))
+        left = sum(wanted(task) and not _complete(task) for task in own_tasks)
         return ServiceCounts(up, mode.max_concurrent if mode.kind == "replicated-job" else left, completed)
-    completed = _done(service, mine)
-    asked = (
+    completed = _done(service, own_tasks)
+    requested = (
         service.replicas
         if mode.kind == "replicated"
-        else sum(t.desired_state <= TaskState.RUNNING for t in mine)
+        else sum(t.desired_state <= TaskState.RUNNING for t in own_tasks)
     )
-    return ServiceCounts(up, max(0, asked - completed), completed)
+    return ServiceCounts(up, max(0, requested - completed), completed)
 
 
 def _complete(task: Task | None) -> bool:

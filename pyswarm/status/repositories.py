@@ -1,4 +1,4 @@
-"""The state of a stack's git repository, as the command line and the web UI show it. Pure."""
+"""The state of a stack's git repository, as the command line and the web UI show it. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Interprets a stack's deploy history: a list of its revisions, oldest first. Pure."""
+"""Interprets a stack's deploy history: a list of its revisions, oldest first. Does no I/O."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     if now.state != "failed":
         while before in by_number and by_number[before].restores:
             before = by_number[before].restores
-    worked = (each for each in reversed(history) if each.state == "succeeded")
-    return next((each for each in worked if each.number < before), None)
+    succeeded = (each for each in reversed(history) if each.state == "succeeded")
+    return next((each for each in succeeded if each.number < before), None)
 
 
 def with_broken_commits(

@@ -9,7 +9,7 @@ from pyswarm.status import docker_socket
 from pyswarm.status.tasks import is_global
 from pyswarm.validation.constraints import node_matches
 
-MOST_NAMED = 5
+MAX_NAMED = 5
 
 
 def notes_on_sockets(nodes: Collection[Node], services: Iterable[Service]) -> list[str]:
@@ -19,11 +19,11 @@ def notes_on_sockets(nodes: Collection[Node], services: Iterable[Service]) -> li
         f"on {names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives a "
         "worker's containers access to the socket, and with it control of the cluster"
         for service in services
-        if (names := _left_out(nodes, service))
+        if (names := _skipped_note(nodes, service))
     ]
 
 
-def _left_out(nodes: Iterable[Node], service: Service) -> str:
+def _skipped_note(nodes: Iterable[Node], service: Service) -> str:
     if not is_global(service) or not docker_socket.mounted(service.spec.task.container):
         return ""
     constraints = service.spec.task.placement.constraints
@@ -32,5 +32,5 @@ def _left_out(nodes: Iterable[Node], service: Service) -> str:
         for node in nodes
         if node_matches(constraints, node) and not docker_socket.found_on(node)
     )
-    more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-    return ", ".join(names[:MOST_NAMED]) + more
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return ", ".join(names[:MAX_NAMED]) + more

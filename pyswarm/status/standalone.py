@@ -1,4 +1,4 @@
-"""Where the lifecycle of a standalone container differs from that of a Swarm task. Pure.
+"""Defines where the lifecycle of a standalone container differs from that of a Swarm task. Does no I/O.
 
 A container from `docker run` or `docker compose up` is stored as a service with one task, but follows dockerd's rules.
 The managers and the agent call these functions instead of testing for such a container themselves."""

@@ -58,9 +58,13 @@ def iteration_of(service: Service) -> int:
 
 def of_service(service: Service, tasks: Iterable[Task]) -> list[Task]:
     """Return the service's current tasks. For a job, these are only the tasks of its latest run."""
-    mine = [task for task in tasks if task.service_id == service.id]
+    own_tasks = [task for task in tasks if task.service_id == service.id]
     iteration = iteration_of(service)
-    return [task for task in mine if (task.job_iteration or 0) == iteration] if is_job(service) else mine
+    return (
+        [task for task in own_tasks if (task.job_iteration or 0) == iteration]
+        if is_job(service)
+        else own_tasks
+    )
 
 
 def wanted(task: Task) -> bool:
@@ -111,7 +115,7 @@ def last_made(tasks: Iterable[Task]) -> Task | None:
     return max(tasks, key=lambda task: (task.meta.created_at, task.id), default=None)
 
 
-def _by_our_clock(task: Task, reported: float) -> float:
+def _clamped(task: Task, reported: float) -> float:
     """Clamp a time reported by an agent, whose clock may be wrong, between the task's creation and its last update."""
     latest = task.meta.updated_at or reported
     return max(task.meta.created_at, min(reported, latest))
@@ -119,10 +123,10 @@ def _by_our_clock(task: Task, reported: float) -> float:
 
 def ended_at(task: Task) -> float:
     """Return when the task ended, by the managers' clock."""
-    return _by_our_clock(task, task.status.finished_at or task.status.timestamp)
+    return _clamped(task, task.status.finished_at or task.status.timestamp)
 
 
-def _got_running(task: Task) -> float:
+def _reached_running(task: Task) -> float:
     if task.status.running_since:
         return task.status.running_since
     return task.status.timestamp if running(task) else 0.0
@@ -130,11 +134,11 @@ def _got_running(task: Task) -> float:
 
 def running_since(task: Task) -> float:
     """Return when the task reached RUNNING, by the managers' clock; 0 if it never did."""
-    since = _got_running(task)
-    return _by_our_clock(task, since) if since else 0.0
+    since = _reached_running(task)
+    return _clamped(task, since) if since else 0.0
 
 
 def ran_for(task: Task) -> float | None:
     """Return the seconds from RUNNING to the task's end, by its node's clock; None if it never reached RUNNING."""
-    since = _got_running(task)
+    since = _reached_running(task)
     return (task.status.finished_at or task.status.timestamp) - since if since else None

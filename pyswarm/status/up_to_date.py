@@ -106,7 +106,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
         own = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
         changed = replace(task.spec, resources=template.resources, networks=template.networks, container=own)
         task = replace(task, spec=changed)
-    ours = replace(
+    adjusted = replace(
         task.spec,
         placement=template.placement,
         restart=template.restart,
@@ -115,7 +115,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
         log_driver=template.log_driver if template.log_driver is None else task.spec.log_driver,
     )
     return (
-        ours == template
+        adjusted == template
         and task.slot_volumes == spec.volumes_per_slot
         and _same_host_ports(task.endpoint.ports, spec.endpoint.ports)
         and (task.proxied or _publishes(task.endpoint) or not (spec.domains or _publishes(spec.endpoint)))
@@ -126,12 +126,12 @@ def _publishes(endpoint: EndpointSpec) -> bool:
     return any(port.publish_mode == "ingress" for port in endpoint.ports)
 
 
-def _same_host_ports(have: tuple[PortConfig, ...], want: tuple[PortConfig, ...]) -> bool:
-    ours = [port for port in have if port.publish_mode == "host"]
-    theirs = [port for port in want if port.publish_mode == "host"]
-    if len(ours) != len(theirs):
+def _same_host_ports(actual: tuple[PortConfig, ...], desired: tuple[PortConfig, ...]) -> bool:
+    current_host = [port for port in actual if port.publish_mode == "host"]
+    wanted_host = [port for port in desired if port.publish_mode == "host"]
+    if len(current_host) != len(wanted_host):
         return False
     return all(
-        mine == other or (not other.published_port and replace(mine, published_port=0) == other)
-        for mine, other in zip(ours, theirs, strict=True)
+        current == other or (not other.published_port and replace(current, published_port=0) == other)
+        for current, other in zip(current_host, wanted_host, strict=True)
     )

@@ -40,8 +40,8 @@ def late(volume: Volume, now: float) -> Mapping[str, Reason]:
         oldest = min((copy.at for copy in volume.copies), default=0.0)
         deadlines["copy"] = (oldest, 2 * (spec.every or COPY_EVERY) + COPY_GRACE)
     found: dict[str, Reason] = {}
-    for kind, (made, allowed) in deadlines.items():
-        start = made or volume.meta.updated_at
+    for kind, (last, allowed) in deadlines.items():
+        start = last or volume.meta.updated_at
         if volume.node_id and start and now > start + allowed:
             found[kind] = replace(reason(Code.PROTECTION_LATE, kind=kind), since=start + allowed)
     return found
@@ -49,8 +49,8 @@ def late(volume: Volume, now: float) -> Mapping[str, Reason]:
 
 def last_freeze(volume: Volume) -> float:
     """Return the seconds for which containers were frozen for the newest copy or backup; 0 if unknown."""
-    made = [(copy.at, copy.freeze) for copy in volume.copies]
-    return max([*made, (volume.backups.at, volume.backups.freeze)])[1]
+    snapshots = [(copy.at, copy.freeze) for copy in volume.copies]
+    return max([*snapshots, (volume.backups.at, volume.backups.freeze)])[1]
 
 
 def lacks_reflinks(node: Node) -> bool:

@@ -227,7 +227,7 @@ _NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)
 def _volume_node_advice(fields: Fields) -> str:
     node, volume, copy = fields["node"], fields["volume"], fields["copy"]
     cause = fields.causes[0].code if fields.causes else ""
-    elsewhere = (
+    alternative = (
         f"`pyswarm volume update --node {copy} {volume}` starts the service from the copy on {copy}."
         if copy
         else f"`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
@@ -239,9 +239,9 @@ def _volume_node_advice(fields: Fields) -> str:
             f"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
         )
     if cause == Code.NODE_GONE:
-        return elsewhere
+        return alternative
     if cause in _NODE_LOST:
-        return f"Bring {node} back. If it is gone permanently, {elsewhere}"
+        return f"Bring {node} back. If it is gone permanently, {alternative}"
     move = f"`pyswarm volume move {volume} NODE`"
     if cause in _NODE_INACTIVE:
         return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."

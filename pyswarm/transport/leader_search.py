@@ -1,4 +1,4 @@
-"""Finds the leader among the managers that a node knows, following their redirects. Pure.
+"""Finds the leader among the managers that a node knows, following their redirects. Does no I/O.
 
 A node's list of managers dates from its last session. The leader may have become a manager since, and only the leader
 tells nodes who the managers are."""

@@ -28,7 +28,7 @@ _CREDENTIALS = struct.Struct("3i")
 _SO_PEERGROUPS = 59
 """The socket option that returns a peer's supplementary groups. Linux has it since 4.13, but Python's socket module
 does not define it."""
-_LARGEST_OPTION = 1024
+_MAX_OPTION_BYTES = 1024
 """The largest option, in bytes, that Python's getsockopt can read."""
 
 
@@ -160,7 +160,7 @@ def peer_groups(connection: socket.socket) -> tuple[int, ...]:
     """Return the peer's supplementary groups as of connection time; its pid might belong to another process by now.
     More groups than Python can request (256) count as none."""
     try:
-        raw = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _LARGEST_OPTION)
+        raw = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_OPTION_BYTES)
     except OSError as error:
         if error.errno != errno.ERANGE:
             raise

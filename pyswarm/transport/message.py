@@ -35,17 +35,17 @@ def _with_slots(cls: Any) -> Any:  # Any: a class and its replacement
     namespace = {name: value for name, value in cls.__dict__.items() if name not in names}
     namespace |= {
         "__slots__": tuple(name for name in names if name not in known),
-        "__init__": _first_of_its_class,
+        "__init__": _first_init,
         "__dataclass_fields__": _Fields(cls),
         "__dataclass_params__": _PLAIN.__dataclass_params__,
         "__match_args__": (),
     }
     for name in ("__dict__", "__weakref__"):
         namespace.pop(name, None)
-    made = type(cls)(cls.__name__, cls.__bases__, namespace)
-    made.__qualname__ = cls.__qualname__
-    _DEFAULTS[made] = defaults
-    return made
+    slotted = type(cls)(cls.__name__, cls.__bases__, namespace)
+    slotted.__qualname__ = cls.__qualname__
+    _DEFAULTS[slotted] = defaults
+    return slotted
 
 
 _PLAIN: Any = dataclasses.dataclass(init=False, repr=False, eq=False)(
@@ -74,7 +74,7 @@ class _Fields:
         return fields
 
 
-def _first_of_its_class(self: Any, **values: Any) -> None:
+def _first_init(self: Any, **values: Any) -> None:
     """Serve as `__init__` until the class's first instance is created, then install the real methods."""
     cls = type(self)
     for name, method in _methods(cls).items():
@@ -105,14 +105,16 @@ def _methods(cls: type) -> dict[str, Any]:
         else:
             parameters.append(name)
         values.append(f"  _set(self, {name!r}, {value})")
-    mine, others = ("".join(f"{of}.{name}, " for name in fields) for of in ("self", "other"))
+    own_values, other_values = (
+        "".join(f"{owner}.{name}, " for name in fields) for owner in ("self", "other")
+    )
     source = [
         f"def __init__(self, *, {', '.join(parameters)}):",
         *values,
         "def __eq__(self, other):",
         "  if other.__class__ is not self.__class__: return NotImplemented",
-        f"  return ({mine}) == ({others})",
-        f"def __hash__(self): return hash(({mine}))",
+        f"  return ({own_values}) == ({other_values})",
+        f"def __hash__(self): return hash(({own_values}))",
     ]
     exec("\n".join(source), names)
     return {name: names[name] for name in ("__init__", "__eq__", "__hash__")}
@@ -141,10 +143,10 @@ class Message:
 
         def __reduce__(self) -> tuple[Any, ...]:
             values = {each.name: getattr(self, each.name) for each in dataclasses.fields(self)}
-            return _made_of, (self.__class__, values)
+            return _rebuild, (self.__class__, values)
 
 
-def _made_of(cls: Callable[..., Any], values: dict[str, Any]) -> Any:  # Any: an object of that class
+def _rebuild(cls: Callable[..., Any], values: dict[str, Any]) -> Any:  # Any: an object of that class
     return cls(**values)
 
 

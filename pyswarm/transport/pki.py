@@ -114,10 +114,10 @@ def _time(seconds: float) -> datetime:
     return datetime.fromtimestamp(int(seconds), UTC)
 
 
-def _beginning(now: float, life: float) -> datetime:
+def _not_before(now: float, lifetime: float) -> datetime:
     """Return the start of a new certificate's validity. A short-lived one is backdated less, or it would be due for
     renewal immediately."""
-    return _time(now - min(BACKDATE, max(LEAST_BACKDATE, life / 10)))
+    return _time(now - min(BACKDATE, max(LEAST_BACKDATE, lifetime / 10)))
 
 
 def _subject(common_name: str, unit: str = "", organization: str = "") -> x509.Name:
@@ -142,7 +142,7 @@ def _authority(
     issuer: x509.Name,
     public: ec.EllipticCurvePublicKey,
     now: float,
-    life: float,
+    lifetime: float,
     path_length: int,
     key_id: bytes = b"",
 ) -> x509.CertificateBuilder:
@@ -153,8 +153,8 @@ def _authority(
         .issuer_name(issuer)
         .public_key(public)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(_beginning(now, life))
-        .not_valid_after(_time(now + life))
+        .not_valid_before(_not_before(now, lifetime))
+        .not_valid_after(_time(now + lifetime))
         .add_extension(x509.BasicConstraints(ca=True, path_length=path_length), critical=True)
         .add_extension(_key_usage(authority=True), critical=True)
         .add_extension(
@@ -172,7 +172,7 @@ def cross_sign(new_root: bytes, old: KeyPair, now: float) -> bytes:
     root cannot sign another CA."""
     target = load_certificates(new_root)[0]
     issuer = load_certificates(old.cert)[0]
-    if not _vouches(issuer):
+    if not _can_sign_ca(issuer):
         raise Invalid(
             "the current root CA can sign only node certificates (its path length is 0), so it cannot "
             "cross-sign another root: back up the cluster and create a new one with `pyswarm init`"
@@ -180,9 +180,9 @@ def cross_sign(new_root: bytes, old: KeyPair, now: float) -> bytes:
     public = target.public_key()
     if not isinstance(public, ec.EllipticCurvePublicKey):
         raise Invalid("the new root's key is not an ECDSA key: only ECDSA keys are supported")
-    life = min(target.not_valid_after_utc, issuer.not_valid_after_utc).timestamp() - now
+    lifetime = min(target.not_valid_after_utc, issuer.not_valid_after_utc).timestamp() - now
     name = _subject_key_id(target)
-    builder = _authority(target.subject, issuer.subject, public, now, life, path_length=0, key_id=name)
+    builder = _authority(target.subject, issuer.subject, public, now, lifetime, path_length=0, key_id=name)
     builder = builder.add_extension(_authority_key_id(issuer), critical=False)
     return _pem(builder.sign(_load_key(old.key), hashes.SHA256()))
 
@@ -202,7 +202,7 @@ def _subject_key_id(certificate: x509.Certificate) -> bytes:
         return x509.SubjectKeyIdentifier.from_public_key(public).digest
 
 
-def _vouches(root: x509.Certificate) -> bool:
+def _can_sign_ca(root: x509.Certificate) -> bool:
     """Return whether a root can sign another CA's certificate."""
     length = root.extensions.get_extension_for_class(x509.BasicConstraints).value.path_length
     return length is None or length > 0
@@ -219,9 +219,9 @@ def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
     if it has none, the id of the trusted root that signed it. Returns "" if neither is found."""
     leaf = load_certificates(certificate)[0]
     with contextlib.suppress(x509.ExtensionNotFound):
-        stated = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
-        if stated is not None:
-            return stated.hex()
+        declared = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
+        if declared is not None:
+            return declared.hex()
     signers = (root for root in load_certificates(trust) if _signed_by(leaf, root))
     return next((_subject_key_id(root).hex() for root in signers), "")
 
@@ -361,7 +361,7 @@ def sign(
         .issuer_name(issuer.subject)
         .public_key(public)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(_beginning(now, life))
+        .not_valid_before(_not_before(now, life))
         .not_valid_after(end)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(authority=False), critical=True)
@@ -528,11 +528,11 @@ def verify(certificate: bytes, trust: bytes | str, now: float) -> Identity:
     return its identity. Raises PermissionDenied with the reason."""
     leaf, *intermediates = load_certificates(certificate)
     roots = load_certificates(trust)
-    moment = _time(now)
-    if not leaf.not_valid_before_utc <= moment <= leaf.not_valid_after_utc:
+    at = _time(now)
+    if not leaf.not_valid_before_utc <= at <= leaf.not_valid_after_utc:
         raise PermissionDenied(
             f"the certificate is valid from {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} to "
-            f"{leaf.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and now it is {moment:%Y-%m-%d %H:%M}"
+            f"{leaf.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and now it is {at:%Y-%m-%d %H:%M}"
         )
     trusted = [*roots, *(i for i in intermediates if any(_signed_by(i, root) for root in roots))]
     if not any(_signed_by(leaf, authority) for authority in trusted):

@@ -119,7 +119,7 @@ SERVER_OPTIONS: Sequence[tuple[str, Any]] = (
     ("grpc.server.max_pending_requests_hard_limit", 100_000),
 )
 
-_NARROWER: Mapping[str, int] = {
+_JOIN_LIMITS: Mapping[str, int] = {
     "grpc.max_receive_message_length": 64 * 1024,
     "grpc.http2.lookahead_bytes": 64 * 1024,
     "grpc.max_concurrent_streams": 16,
@@ -132,8 +132,8 @@ _NARROWER: Mapping[str, int] = {
 """Tighter limits for callers without a certificate. A join request is about a kilobyte and is answered within
 seconds."""
 JOIN_OPTIONS: Sequence[tuple[str, Any]] = (
-    *(option for option in SERVER_OPTIONS if option[0] not in _NARROWER),
-    *_NARROWER.items(),
+    *(option for option in SERVER_OPTIONS if option[0] not in _JOIN_LIMITS),
+    *_JOIN_LIMITS.items(),
 )
 """Options of the join listener, which accepts unauthenticated callers."""
 
@@ -207,7 +207,7 @@ def on_behalf_of(peer: Peer) -> tuple[str, str]:
     return FOR_KEY, f"{peer.role} {quote(peer.node_id)} {peer.cluster_id}".rstrip()
 
 
-def _named(peer: Peer) -> tuple[tuple[str, str], ...]:
+def _caller_metadata(peer: Peer) -> tuple[tuple[str, str], ...]:
     """Return all metadata that a manager forwards about the caller."""
     by = ((BY_KEY, quote(peer.by)),) if peer.by else ()
     return (on_behalf_of(peer), *by)
@@ -227,9 +227,9 @@ def snake(name: str) -> str:
 
 async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, method: Method) -> None:
     code, name = grpc.StatusCode.INTERNAL, "PyswarmError"
-    for cls, its in CODES:
+    for cls, status in CODES:
         if isinstance(error, cls):
-            code, name = its, cls.__name__
+            code, name = status, cls.__name__
             break
     else:
         log.error("%s failed", method.path, exc_info=error)
@@ -237,10 +237,10 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
     metadata = [(CLASS_KEY, name)]
     if kind := errors.kind_name(error):
         metadata.append((KIND_KEY, kind))
-    await context.abort(code, _fitting(text), tuple(metadata))
+    await context.abort(code, _truncated(text), tuple(metadata))
 
 
-def _fitting(text: str) -> str:
+def _truncated(text: str) -> str:
     """Truncate an error's text to fit in the metadata."""
     if len(text) <= MAX_TEXT:
         return text
@@ -279,8 +279,10 @@ def _stream(
         try:
             peer = identify(context)
             _check(method, peer)
-            asked = request if method.client_stream else decode(request)
-            async with contextlib.aclosing(cast("AsyncGenerator[Any, None]", call(asked, peer))) as messages:
+            decoded = request if method.client_stream else decode(request)
+            async with contextlib.aclosing(
+                cast("AsyncGenerator[Any, None]", call(decoded, peer))
+            ) as messages:
                 async for message in messages:
                     yield message
         except (asyncio.CancelledError, grpc.aio.AbortError):
@@ -331,7 +333,7 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
 
 
 @contextlib.contextmanager
-def _as_ours() -> Generator[None]:
+def _translate_errors() -> Generator[None]:
     """Convert gRPC's errors to ours. If the channel is closed during a call, gRPC raises CancelledError, which would
     end the waiting task silently; that becomes Unavailable."""
     try:
@@ -371,9 +373,9 @@ class Stub:
         other._origin = origin
         return other
 
-    def _sent_along(self, origin: Peer | None) -> tuple[tuple[str, str], ...] | None:
+    def _call_metadata(self, origin: Peer | None) -> tuple[tuple[str, str], ...] | None:
         caller = origin or self._origin
-        return (*self._metadata, *(_named(caller) if caller is not None else ())) or None
+        return (*self._metadata, *(_caller_metadata(caller) if caller is not None else ())) or None
 
     def _call(self, name: str) -> Any:
         call = self._calls.get(name)
@@ -400,8 +402,8 @@ class Stub:
     ) -> Any:
         """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
         caller on whose behalf it is forwarded."""
-        metadata = self._sent_along(origin)
-        with _as_ours():
+        metadata = self._call_metadata(origin)
+        with _translate_errors():
             return await self._call(name)(
                 request, timeout=timeout or self._timeout, wait_for_ready=wait, metadata=metadata
             )
@@ -412,9 +414,9 @@ class Stub:
 
     async def stream(self, name: str, request: object, *, origin: Peer | None = None) -> AsyncIterator[Any]:
         """Make a server-streaming call."""
-        call = self._call(name)(request, metadata=self._sent_along(origin))
+        call = self._call(name)(request, metadata=self._call_metadata(origin))
         try:
-            with _as_ours():
+            with _translate_errors():
                 async for message in call:
                     yield message
         finally:
@@ -425,15 +427,15 @@ class Stub:
     ) -> AsyncGenerator[Any]:
         """Make a bidirectional streaming call. No more requests are consumed after it ends."""
         sending = _Requests(requests)
-        call = self._call(name)(sending, metadata=self._sent_along(origin))
+        call = self._call(name)(sending, metadata=self._call_metadata(origin))
         end = _End(call)
         try:
-            with _as_ours():
+            with _translate_errors():
                 try:
                     async for message in call:
                         yield message
                 except grpc.aio.AioRpcError as error:
-                    if (true := await end.behind(error)) is not None:
+                    if (true := await end.real_error(error)) is not None:
                         raise true from None
         finally:
             call.cancel()
@@ -446,17 +448,17 @@ class _Requests:
 
     def __init__(self, requests: AsyncIterator[Any]) -> None:
         self._requests = requests
-        self._asking: asyncio.Task[Any] | None = None
+        self._consumer: asyncio.Task[Any] | None = None
 
     async def __aiter__(self) -> AsyncGenerator[Any]:
-        self._asking = asyncio.current_task()
+        self._consumer = asyncio.current_task()
         async for request in self._requests:
             yield request
 
     def end(self) -> None:
         """Stop consuming requests, after a grace period in which the producer can clean up."""
-        if self._asking is not None and not self._asking.done():
-            asyncio.get_running_loop().call_later(AFTERWARDS, self._asking.cancel)
+        if self._consumer is not None and not self._consumer.done():
+            asyncio.get_running_loop().call_later(AFTERWARDS, self._consumer.cancel)
 
 
 class _End:
@@ -471,13 +473,13 @@ class _End:
 
     def _note(self, call: Any) -> None:
         """Handle each completion that gRPC reports for the call."""
-        code, details = _at_once(call.code()), _at_once(call.details())
+        code, details = _run_sync(call.code()), _run_sync(call.details())
         if details != _NOT_SENT:
-            trailing = _at_once(call.trailing_metadata()) or grpc.aio.Metadata()
+            trailing = _run_sync(call.trailing_metadata()) or grpc.aio.Metadata()
             self._status = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, details, "")
             self._ended.set()
 
-    async def behind(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
+    async def real_error(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
         """Return the server's real error if gRPC reported only a failure to send. Returns None if the call in fact
         succeeded."""
         if error.details() != _NOT_SENT:
@@ -492,7 +494,7 @@ class _End:
 _NOT_SENT = "Internal error from Core"
 
 
-def _at_once(coroutine: Coroutine[Any, Any, Any]) -> Any:
+def _run_sync(coroutine: Coroutine[Any, Any, Any]) -> Any:
     """Return the result of a coroutine that never suspends."""
     try:
         coroutine.send(None)

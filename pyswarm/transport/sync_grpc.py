@@ -112,7 +112,7 @@ def without_loop(work: Coroutine[Any, Any, T]) -> T:
 
 
 class _Connection:
-    """An HTTP/2 connection that carries one call after the other."""
+    """An HTTP/2 connection that carries one call at a time."""
 
     def __init__(self, opened: socket.socket) -> None:
         self._socket = opened
@@ -172,12 +172,12 @@ def _request(stream: int, path: str, data: bytes) -> bytes:
     # Indexes into HPACK's static table: POST, http, and the names :path, :authority and content-type.
     headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
     headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
-    pieces = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
+    chunks = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
     return b"".join(
         (
             _frame(_HEADERS, _END_HEADERS, stream, headers),
-            *(_frame(_DATA, 0, stream, piece) for piece in pieces[:-1]),
-            _frame(_DATA, _END_STREAM, stream, pieces[-1]),
+            *(_frame(_DATA, 0, stream, chunk) for chunk in chunks[:-1]),
+            _frame(_DATA, _END_STREAM, stream, chunks[-1]),
         )
     )
 
@@ -250,10 +250,10 @@ def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
 
 
 def _number(block: bytes, at: int, bits: int) -> tuple[int, int]:
-    most = (1 << bits) - 1
-    value = block[at] & most
+    prefix_max = (1 << bits) - 1
+    value = block[at] & prefix_max
     at += 1
-    if value < most:
+    if value < prefix_max:
         return value, at
     shift = 0
     while True:

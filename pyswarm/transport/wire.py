@@ -263,14 +263,14 @@ def _filler(cls: type) -> _Filler:
 
 def _read_enum(cls: type[IntEnum]) -> _Reader:
     known = {int(member): member for member in cls}
-    ladder = sorted(known)
+    ascending = sorted(known)
 
     def read(number: Any) -> Any:
         member = known.get(number)
         if member is not None:
             return member
-        lower = [n for n in ladder if n <= number]
-        return known[lower[-1] if lower else ladder[0]]
+        lower = [n for n in ascending if n <= number]
+        return known[lower[-1] if lower else ascending[0]]
 
     return read
 
@@ -319,8 +319,8 @@ def _reader(cls: type, keep: bool = False) -> _Reader:
     readers = {f.name: _field_reader(f, keep) for f in fields_of(cls)}
     required = {
         field.name: _zero(field)
-        for field, its in zip(fields_of(cls), own_fields(cls), strict=True)
-        if _default(its) is _MISSING
+        for field, declared in zip(fields_of(cls), own_fields(cls), strict=True)
+        if _default(declared) is _MISSING
     }
 
     def read(message: Any) -> Any:
@@ -369,7 +369,7 @@ def _zero(field: Field) -> Callable[[], Any]:
             return lambda: _SCALARS[field.item][1]
 
 
-class _Shared:
+class _EncodingCache:
     """Caches the serialized form of large objects that many messages share, so that each is encoded once.
 
     The cache is bounded, and holds references to the objects so that their ids are not reused."""
@@ -388,8 +388,8 @@ class _Shared:
         return known[1]
 
 
-_shared = _Shared(32)
-_listed = _Shared(1_000)
+_shared = _EncodingCache(32)
+_listed = _EncodingCache(1_000)
 """Cache for objects in lists, since clients request the same list repeatedly and little changes."""
 
 
@@ -417,7 +417,7 @@ def _tag(cls: type, field: str) -> bytes:
     return _varint(number << 3 | 2)
 
 
-def _appended(obj: Any, fields: Iterable[str], memory: _Shared) -> bytes:
+def _appended(obj: Any, fields: Iterable[str], memory: _EncodingCache) -> bytes:
     """Encode a message, reusing the cached encodings of the list elements in `fields`. Protobuf allows these to be
     appended to the rest of the message."""
     parts = [_plain_bytes(dataclasses.replace(obj, **dict.fromkeys(fields, ())))]
@@ -459,7 +459,7 @@ def _read(cls: type[T], data: bytes) -> T:
     return _reader(cls, keep=True)(message)
 
 
-class _Known:
+class _DecodingCache:
     """Caches decoded objects by class and encoded bytes; a lookup takes a hundredth of the time to decode. When the
     cache is full, the least recently used half is evicted."""
 
@@ -480,7 +480,7 @@ class _Known:
         return found
 
 
-_known = _Known(1_000)
+_known = _DecodingCache(1_000)
 
 
 def _read_list(data: bytes) -> ListResponse:

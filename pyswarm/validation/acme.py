@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pyswarm.errors import FieldProblem, Invalid
 from pyswarm.specs import AcmeSettings
 
-LONGEST_DNS_WAIT = 3600.0
+MAX_DNS_WAIT = 3600.0
 
 
 def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
@@ -27,7 +27,7 @@ def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
         yield problem("dns_command", "must be the absolute path of a program on the managers")
     if settings.dns_always and not settings.dns_command:
         yield problem("dns_always", "DNS-01 challenges need --dns-command")
-    if not 0 <= settings.dns_wait <= LONGEST_DNS_WAIT:
+    if not 0 <= settings.dns_wait <= MAX_DNS_WAIT:
         yield problem("dns_wait", "must be from 0s to 1h")
 
 

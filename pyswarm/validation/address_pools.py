@@ -1,4 +1,4 @@
-"""Validates a network's address settings, with the same rules for files, commands and managers. Pure."""
+"""Validates a network's address settings, with the same rules for files, commands and managers. Does no I/O."""
 
 from __future__ import annotations
 
@@ -80,10 +80,10 @@ def _subnet(text: str, where: FieldPath) -> IPNetwork:
     except ValueError:
         pass
     try:
-        loose = ipaddress.ip_network(text, strict=False)
+        masked = ipaddress.ip_network(text, strict=False)
     except ValueError:
         raise invalid_field(where, f"{text!r} is not a subnet: write it as 10.10.0.0/24") from None
-    raise invalid_field(where, f"{text} has host bits set: do you mean {loose}?")
+    raise invalid_field(where, f"{text} has host bits set: do you mean {masked}?")
 
 
 def _within(inner: IPNetwork, outer: IPNetwork) -> bool:

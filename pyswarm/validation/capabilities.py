@@ -1,4 +1,4 @@
-"""Linux capabilities: their names, Docker's default set, and the effect of cap_add and cap_drop. Pure."""
+"""Linux capabilities: their names, Docker's default set, and the effect of cap_add and cap_drop. Does no I/O."""
 
 from __future__ import annotations
 

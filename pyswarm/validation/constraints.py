@@ -109,8 +109,8 @@ def _known_key(key: str, text: str) -> str:
             if not _LABEL.match(label):
                 raise Invalid(f"constraint {text!r}: {label!r} cannot be the name of a label")
             return prefix + label
-    near = _near_miss(lower)
-    hint = f"did you mean {near}? " if near else ""
+    suggestion = _near_miss(lower)
+    hint = f"did you mean {suggestion}? " if suggestion else ""
     raise Invalid(
         f"constraint {text!r}: unknown key {key!r} ({hint}"
         f"the keys are {', '.join(PLAIN_KEYS)}, {NODE_LABEL}NAME and {ENGINE_LABEL}NAME)"
@@ -118,9 +118,9 @@ def _known_key(key: str, text: str) -> str:
 
 
 def _near_miss(key: str) -> str:
-    for wrong, prefix in (("node.label.", NODE_LABEL), ("engine.label.", ENGINE_LABEL)):
-        if key.startswith(wrong):
-            return prefix + key[len(wrong) :]
+    for typo, prefix in (("node.label.", NODE_LABEL), ("engine.label.", ENGINE_LABEL)):
+        if key.startswith(typo):
+            return prefix + key[len(typo) :]
     return next(iter(difflib.get_close_matches(key, PLAIN_KEYS, n=1)), "")
 
 

@@ -1,4 +1,4 @@
-"""Validates a service's domains, and parses the text forms of their parts. Pure.
+"""Validates a service's domains, and parses the text forms of their parts. Does no I/O.
 
 Everything here ends up in the configuration of each node's proxy, so each field is limited to a known grammar."""
 

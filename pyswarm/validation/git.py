@@ -1,4 +1,4 @@
-"""Checks the settings of a deploy from git. Pure."""
+"""Checks the settings of a deploy from git. Does no I/O."""
 
 from __future__ import annotations
 

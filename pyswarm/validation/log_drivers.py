@@ -1,4 +1,4 @@
-"""The supported log drivers and their options, shared by Compose files, commands and managers. Pure.
+"""The supported log drivers and their options, shared by Compose files, commands and managers. Does no I/O.
 
 Every driver except `none` keeps the log on the node, so that it can be read and followed. The `FORWARDING` drivers also
 forward each line."""

@@ -1,4 +1,4 @@
-"""The `tag` log option: a Go template over the fields that Docker offers its log drivers. Pure."""
+"""The `tag` log option: a Go template over the fields that Docker offers its log drivers. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """Mount options as users write them: parses tmpfs options (`docker run --tmpfs`, Compose's `tmpfs`), and masks
-passwords in the options of network shares so that messages never show them. Pure."""
+passwords in the options of network shares so that messages never show them. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cron schedules: computes a job's next run time. Pure.
+"""Cron schedules: computes a job's next run time. Does no I/O.
 
 A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), a macro (`@hourly`, ...),
 or `@every DURATION`. Times are in the schedule's time zone. A time that a clock change skips runs right after the jump,

@@ -1,4 +1,4 @@
-"""Signal names and numbers as the Engine API accepts them. Pure."""
+"""Signal names and numbers as the Engine API accepts them. Does no I/O."""
 
 from __future__ import annotations
 

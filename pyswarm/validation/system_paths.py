@@ -1,4 +1,4 @@
-"""The paths that are masked or read-only in a container by default. Pure."""
+"""The paths that are masked or read-only in a container by default. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Validates every spec before the control API stores it. Pure.
+"""Validates every spec before the control API stores it. Does no I/O.
 
 The rules are SwarmKit's (`manager/controlapi`), extended to catch mistakes that Swarm only finds on the node. All
 problems in a spec are reported together, each with the path of its field."""
@@ -83,10 +83,10 @@ _ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
 MIN_AUTO_UPDATE = 10.0
 
 
-def _refuse(what: str, problems: Iterable[FieldProblem]) -> None:
+def _refuse(subject: str, problems: Iterable[FieldProblem]) -> None:
     """Raise InvalidFields with all problems, if there are any."""
     if found := list(problems):
-        raise InvalidFields(found, f"invalid {what}")
+        raise InvalidFields(found, f"invalid {subject}")
 
 
 def invalid_service_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
@@ -110,26 +110,26 @@ def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
 
 
 def network(spec: NetworkSpec) -> None:
-    what = f"network {spec.name!r}"
+    subject = f"network {spec.name!r}"
     # Docker allows spaces only in network names.
-    _refuse(what, _named(spec.name.replace(" ", "-") if spec.name == spec.name.strip() else spec.name))
+    _refuse(subject, _named(spec.name.replace(" ", "-") if spec.name == spec.name.strip() else spec.name))
     if spec.driver.name not in ("overlay", "bridge", *lan_networks.MODES):
         text = f"{spec.driver.name!r} is not supported: use overlay, bridge, macvlan or ipvlan"
-        _refuse(what, [FieldProblem(("driver",), text)])
-    _refuse(what, lan_networks.invalid_fields(spec))
+        _refuse(subject, [FieldProblem(("driver",), text)])
+    _refuse(subject, lan_networks.invalid_fields(spec))
 
 
 def volume(spec: VolumeSpec) -> None:
-    what = f"volume {spec.name!r}"
-    _refuse(what, _named(spec.name))
+    subject = f"volume {spec.name!r}"
+    _refuse(subject, _named(spec.name))
     if spec.driver.name not in ("", "local"):
-        _refuse(what, [FieldProblem(("driver",), f"{spec.driver.name!r} is not installed: use local")])
+        _refuse(subject, [FieldProblem(("driver",), f"{spec.driver.name!r} is not installed: use local")])
     if "size" in spec.driver.options:
-        _refuse(what, [FieldProblem(("driver", "options", "size"), NO_SIZE, names_field=True)])
-    _refuse(what, _kept(spec))
+        _refuse(subject, [FieldProblem(("driver", "options", "size"), NO_SIZE, names_field=True)])
+    _refuse(subject, _protection(spec))
 
 
-def _kept(spec: VolumeSpec) -> Problems:
+def _protection(spec: VolumeSpec) -> Problems:
     """Yield the problems with a volume's copy and backup settings."""
     copied, backup = spec.copies > 1, spec.backup
     if copied and spec.per_node:
@@ -272,11 +272,11 @@ def _pools(pools: Sequence[str]) -> Problems:
 # ---------------------------------------------------------------------------------------------- parts
 
 
-def _named(name: str, longest: int = _OBJECT_NAME_MAX) -> Problems:
+def _named(name: str, max_length: int = _OBJECT_NAME_MAX) -> Problems:
     if not name:
         yield FieldProblem(("name",), "must be provided")
-    elif len(name) > longest:
-        yield FieldProblem(("name",), f"must be {longest} characters or fewer, is {len(name)}")
+    elif len(name) > max_length:
+        yield FieldProblem(("name",), f"must be {max_length} characters or fewer, is {len(name)}")
     elif not _NAME.fullmatch(name):
         yield FieldProblem(
             ("name",),
@@ -284,11 +284,11 @@ def _named(name: str, longest: int = _OBJECT_NAME_MAX) -> Problems:
         )
 
 
-def _payload(spec: SecretSpec | ConfigSpec, limit: int, what: str) -> Problems:
+def _payload(spec: SecretSpec | ConfigSpec, limit: int, subject: str) -> Problems:
     yield from _named(spec.name)
     if not 0 < len(spec.data) <= limit:
         yield FieldProblem(
-            ("data",), f"a {what} must have 1 to {limit} bytes, but this one has {len(spec.data)}"
+            ("data",), f"a {subject} must have 1 to {limit} bytes, but this one has {len(spec.data)}"
         )
 
 
@@ -420,7 +420,7 @@ def _placement(task: TaskSpec) -> Problems:
         )
 
 
-def _may_be(text: str, start: str) -> bool:
+def _may_start_with(text: str, start: str) -> bool:
     """Return whether the text starts with `start`, or might once a node has expanded its template."""
     return text.startswith((start, "{{"))
 
@@ -431,13 +431,13 @@ def _mounts(mounts: Iterable[Mount]) -> Problems:
         where = ("mounts", index)
         if mount.type not in _ABSOLUTE_TARGETS:
             yield FieldProblem(where, f"mounts of type {mount.type} do not exist on Linux")
-        if not _may_be(mount.target, "/"):
+        if not _may_start_with(mount.target, "/"):
             yield FieldProblem((*where, "target"), f"{mount.target!r} must be an absolute path")
         elif posixpath.normpath(mount.target) in ("/", "//"):
             yield FieldProblem((*where, "target"), "nothing can be mounted over the container's root")
         if ".." in PurePosixPath(mount.target).parts:
             yield FieldProblem((*where, "target"), f"{mount.target!r} must not contain '..'")
-        if mount.type == "bind" and not _may_be(mount.source, "/"):
+        if mount.type == "bind" and not _may_start_with(mount.source, "/"):
             yield FieldProblem(
                 (*where, "source"), f"a bind mount needs an absolute path, not {mount.source!r}"
             )

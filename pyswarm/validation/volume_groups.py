@@ -1,4 +1,4 @@
-"""Consistency groups: volumes that services use together, and the rules for protecting them. Pure.
+"""Consistency groups: volumes that services use together, and the rules for protecting them. Does no I/O.
 
 A database may keep its data in one volume and its log in another. It can start only from replicas or backups of the
 same moment, so the volumes of a service, and of services that share any of them, are protected as one group.
@@ -67,7 +67,7 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
     """Yield a problem for each `copies`, `failover` or `backup` setting of a stack's volumes that cannot take effect,
     given how its services mount them."""
     users = users_by_volume(services)
-    homed: dict[str, Volume] = {}
+    with_home: dict[str, Volume] = {}
     for spec in volumes:
         writers = [each for each in users.get(spec.name, ()) if _writes(each, spec.name)]
         spread = next(
@@ -76,7 +76,7 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
         key = "copies" if spec.copies > 1 else "backup" if spec.backup is not None else ""
         if spread is None or spec.per_node is not None:
             if writers:
-                homed[spec.name] = Volume(id=spec.name, spec=spec)
+                with_home[spec.name] = Volume(id=spec.name, spec=spec)
         elif key:
             yield Problem(
                 volume=spec.name,
@@ -85,20 +85,22 @@ def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> 
                 "so each node has its own volume. Mount it read-only in that service, or set `per_node: "
                 "false` to keep one volume",
             )
-    for volume in homed.values():
-        if volume.spec.failover is not None and (obstacle := _failover_obstacle(volume, homed, users)):
+    for volume in with_home.values():
+        if volume.spec.failover is not None and (obstacle := _failover_obstacle(volume, with_home, users)):
             yield Problem(
                 volume=volume.spec.name, key="failover", text=f"failover cannot take effect: {obstacle}"
             )
 
 
 def _failover_obstacle(
-    volume: Volume, homed: Mapping[str, Volume], users: Mapping[str, Sequence[ServiceSpec]]
+    volume: Volume, with_home: Mapping[str, Volume], users: Mapping[str, Sequence[ServiceSpec]]
 ) -> str:
     def services_with(name: str) -> Sequence[ServiceSpec]:
-        return [replace(each, volumes_per_slot=False) for each in users.get(name, ())]  # all slots are alike
+        return [
+            replace(each, volumes_per_slot=False) for each in users.get(name, ())
+        ]  # all slots have the same settings
 
-    return failover_obstacle(group_of(volume, homed.get, services_with), services_with)
+    return failover_obstacle(group_of(volume, with_home.get, services_with), services_with)
 
 
 def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:

@@ -69,11 +69,11 @@ def pair(tmp_path: Path) -> Pair:
 
 
 async def test_passes_go_from_node_to_node(pair: Pair) -> None:
-    await pair.transfer("1")
+    await pair.bring("1")
     assert await digest(pair.there) == await digest(pair.here)
     (pair.here / "gone").unlink()
     (pair.here / "new").write_text("x")
-    await pair.transfer("2", "1")
+    await pair.bring("2", "1")
     assert await digest(pair.there) == await digest(pair.here)
 
 

@@ -76,7 +76,7 @@ def test_a_crash_loop_shows_the_log_command_and_the_next_attempt() -> None:
     assert "failed 2 times, most recently 20 seconds ago on n1: task: non-zero exit (3)" in " ".join(
         found.said
     )
-    assert found.log_task_id == failed[0].id
+    assert found.log_of == failed[0].id
     assert found.todo == ("Check its logs with `pyswarm logs web`.",)
 
 

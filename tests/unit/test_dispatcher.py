@@ -158,7 +158,7 @@ async def test_a_shorter_heartbeat_period_applies_only_once_the_node_knows_it() 
             session = leader.dispatcher._sessions["n1"]  # pyright: ignore[reportPrivateUsage]
             overdue = leader.dispatcher._overdue  # pyright: ignore[reportPrivateUsage]
             assert not overdue(session, session.last_heartbeat + 1.9 * SINGLE_NODE_PERIOD), (
-                "it beats rarely still"
+                "still the slow period"
             )
             assert overdue(session, session.last_heartbeat + 2.1 * SINGLE_NODE_PERIOD)
             await beat(leader, first, "n1")

@@ -22,7 +22,7 @@ async def test_a_failed_first_write_loses_leadership_but_not_the_process(tmp_pat
 
     monkeypatch.setattr(store, "commit", silent)
     # it would change this process's garbage collector
-    monkeypatch.setattr("manager.leadership.Garbage", MagicMock())
+    monkeypatch.setattr("manager.leadership.GcTuner", MagicMock())
     context = LeaderContext(
         store=store,
         sealer=unused,

@@ -134,13 +134,13 @@ async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.M
             copied.set()
 
     controller.observe(look)
-    bring = Copy.bring
+    transfer = Copy.transfer
 
     async def counted(copy: Copy, number: str, since: str = "") -> str:
         passes.append(number)
-        return await bring(copy, number, since)
+        return await transfer(copy, number, since)
 
-    monkeypatch.setattr(Copy, "bring", counted)
+    monkeypatch.setattr(Copy, "transfer", counted)
     move = VolumeMove(to="target", group="v", since=1.0)
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="source", move=move)
     done = NodeReply(kind="result", text="{}")
@@ -294,12 +294,12 @@ async def test_the_next_move_waits_for_the_cleanup_of_an_abandoned_one(
         await asyncio.sleep(0.2)
         steps.put_nowait("cleanup ends")
 
-    async def bring(self: Copy, number: str, since: str = "") -> str:
+    async def transfer(self: Copy, number: str, since: str = "") -> str:
         steps.put_nowait("next move")
         return number
 
     monkeypatch.setattr(Copy, "discard", discard)
-    monkeypatch.setattr(Copy, "bring", bring)
+    monkeypatch.setattr(Copy, "transfer", transfer)
     async with asyncio.timeout(30), run_concurrently(controller.run(), mover.run()):
         await controller.submit(lambda tx: tx.put(volume))
         await controller.submit(lambda tx: tx.put(replace(volume, move=None)))

@@ -312,7 +312,7 @@ def test_a_repeated_list_decodes_only_the_changed_objects() -> None:
 
 
 def test_unused_objects_are_evicted_from_the_decode_cache() -> None:
-    known, message = wire._Known(2), objects_pb2.Service  # pyright: ignore[reportPrivateUsage]
+    known, message = wire._DecodingCache(2), objects_pb2.Service  # pyright: ignore[reportPrivateUsage]
     first = known.read(Service, message(id="0"))
     for number in range(1, 4):
         known.read(Service, message(id=str(number)))
@@ -325,3 +325,15 @@ def test_unused_objects_are_evicted_from_the_decode_cache() -> None:
 def test_objects_with_the_same_encoding_keep_their_types() -> None:
     same = api.ListResponse(secrets=(Secret(id="1"),), configs=(Config(id="1"),), volumes=(Volume(id="1"),))
     assert wire.from_bytes(api.ListResponse, wire.to_bytes(same)) == same
+
+
+def test_a_message_comment_has_the_whole_first_paragraph_of_the_docstring() -> None:
+    @dataclasses.dataclass
+    class Documented:
+        """A summary that continues
+        on a second line.
+
+        Details."""
+
+    comment = generate.render_message(Documented, {}).partition("message Documented")[0]
+    assert comment == "// A summary that continues\n// on a second line.\n"

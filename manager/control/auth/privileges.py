@@ -1,4 +1,5 @@
-"""Finds the settings in a service spec that give access to the node: its files, devices, networks or privileges. Pure.
+"""Finds the settings in a service spec that give access to the node: its files, devices, networks or privileges.
+Does no I/O.
 
 Such access gives control of the node, and on a manager it gives control of the whole cluster, so only administrators
 may grant it. Each container field is either in `HARMLESS` or has a rule in `_FIELD_RULES`; any other field counts as

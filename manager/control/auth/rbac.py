@@ -1,4 +1,5 @@
-"""Role-based access control: the roles, the role that each control API method needs, and what a change may touch. Pure.
+"""Role-based access control: the roles, the role that each control API method needs, and what a change may touch.
+Does no I/O.
 
 Administrators are unrestricted: users of the local socket, contexts without a user, and other managers. A registered
 user is checked in three ways, always on the leader:

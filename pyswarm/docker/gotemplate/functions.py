@@ -27,7 +27,7 @@ LONGEST = 8_000_000
 """Maximum number of characters that a function call may produce."""
 
 
-def _room(characters: int) -> None:
+def _check_length(characters: int) -> None:
     if characters > LONGEST:
         raise CallError(f"the result would have more than {LONGEST:,} characters")
 
@@ -127,7 +127,9 @@ def _printf(pattern: Value, *values: Value) -> str:
     if not isinstance(pattern, str):
         raise TypeError
     rest = list(values)
-    _room(sum(int(number) for verb in _VERB.findall(pattern) for number in verb[1:3] if number.isdecimal()))
+    _check_length(
+        sum(int(number) for verb in _VERB.findall(pattern) for number in verb[1:3] if number.isdecimal())
+    )
 
     def replace(match: re.Match[str]) -> str:
         flags, width, precision, verb = match.groups()
@@ -260,14 +262,14 @@ def _text(value: Value) -> str:
 
 
 def _pad(source: str, before: int, after: int) -> str:
-    _room(max(before, 0) + max(after, 0))
+    _check_length(max(before, 0) + max(after, 0))
     return " " * before + source + " " * after if _text(source) else source
 
 
 def _join(values: Value, separator: str) -> str:
     if not isinstance(values, (list, tuple)):
         raise TypeError
-    _room(len(values) * len(_text(separator)))
+    _check_length(len(values) * len(_text(separator)))
     return separator.join(printed(value) for value in values)
 
 

@@ -40,45 +40,47 @@ class ProgressDeadline:
 
     began: float
     _best: dict[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
-    _further: float = field(init=False)
+    _progressed_at: float = field(init=False)
     """When a service last made progress beyond its previous best."""
-    _moving: float = field(init=False)
+    _unblocked_at: float = field(init=False)
     """The last time at which a task or an update could proceed without the user's help."""
 
     def __post_init__(self) -> None:
-        self._further = self._moving = self.began
+        self._progressed_at = self._unblocked_at = self.began
 
     def over(self, found: Sequence[Progress], services: Iterable[Service], now: float) -> str:
         """Return why to stop waiting, with advice; "" to keep waiting."""
-        going = {each.name: each for each in found if each.verdict == "going"}
-        mine = [service for service in services if service.spec.name in going]
-        if not going or any(_moves(going[service.spec.name], service, now) for service in mine):
-            self._moving = now
-        if self._got_further(going.values()):
-            self._further = now
-        if now - self._moving >= STANDSTILL and (reason := _standstill(going.values())):
+        in_progress = {each.name: each for each in found if each.verdict == "going"}
+        awaited = [service for service in services if service.spec.name in in_progress]
+        if not in_progress or any(
+            _is_advancing(in_progress[service.spec.name], service, now) for service in awaited
+        ):
+            self._unblocked_at = now
+        if self._made_progress(in_progress.values()):
+            self._progressed_at = now
+        if now - self._unblocked_at >= STANDSTILL and (reason := _blocked_advice(in_progress.values())):
             return reason
-        limit = max(map(_deadline, mine), default=0.0)
-        return NO_PROGRESS.format(limit) if limit and now - self._further >= limit else ""
+        limit = max(map(_deadline, awaited), default=0.0)
+        return NO_PROGRESS.format(limit) if limit and now - self._progressed_at >= limit else ""
 
-    def _got_further(self, going: Collection[Progress]) -> bool:
-        further = not going
-        for each in going:
-            standing = (each.running, -len(each.lagging))
-            if each.works or standing > self._best.get(each.name, (-1, 0)):
-                self._best[each.name] = standing
-                further = True
-        return further
+    def _made_progress(self, in_progress: Collection[Progress]) -> bool:
+        progressed = not in_progress
+        for each in in_progress:
+            score = (each.running, -len(each.lagging))
+            if each.works or score > self._best.get(each.name, (-1, 0)):
+                self._best[each.name] = score
+                progressed = True
+        return progressed
 
 
-def _standstill(going: Iterable[Progress]) -> str:
+def _blocked_advice(in_progress: Iterable[Progress]) -> str:
     """Return what the user must do to unblock the services; "" if they can proceed by themselves."""
-    needs = {lag.needs for each in going for lag in each.lagging}
+    needs = {lag.needs for each in in_progress for lag in each.lagging}
     reasons = {"place": FITS_NOWHERE, "deploy": NOT_THERE, "repair": FAILS}
     return next((reason for need, reason in reasons.items() if need in needs), "")
 
 
-def _moves(each: Progress, service: Service, now: float) -> bool:
+def _is_advancing(each: Progress, service: Service, now: float) -> bool:
     """Return whether the service is making progress without the user's help: a task is starting, or an update is
     between two batches."""
     pause = update_config(service.spec.update).delay + monitor(service) + _canary_time(service)

@@ -1,4 +1,4 @@
-"""Decide whether a service has converged, how far it is, and what is left.
+"""Decide whether a service has converged, and which of its slots have not.
 
 `assess` looks at one service and its tasks at one moment. It uses the managers' own rules for which tasks are up to
 date and which will be replaced. A service has converged when no update is running and every slot runs an up-to-date
@@ -61,7 +61,7 @@ class Lagging:
     troubled: bool = False
     """Whether the slot's task has an error, or replaces a task that failed."""
     cause: Reason | None = None
-    """Why the slot is not done; `reason` is its text."""
+    """Why the slot has not converged; `reason` is its text."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ def assess(
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
     snapshot = _Snapshot(service, now, known, of_service(service, tasks))
-    return _judged(snapshot, _progress(snapshot), rolling_back)
+    return _with_verdict(snapshot, _progress(snapshot), rolling_back)
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
@@ -144,16 +144,16 @@ class _Snapshot:
         if not is_global(self.service):
             job = is_job(self.service)
             return self.service.spec.mode.total_completions if job else self.service.replicas
-        places = {node.id for node in self.known.nodes.values() if takes_new_tasks(node, self.service)}
-        return len(places | {slot[0].node_id for slot in self.slots if self._stays(slot[0])})
+        eligible = {node.id for node in self.known.nodes.values() if takes_new_tasks(node, self.service)}
+        return len(eligible | {slot[0].node_id for slot in self.slots if self._stays_on_paused_node(slot[0])})
 
-    def _stays(self, task: Task) -> bool:
+    def _stays_on_paused_node(self, task: Task) -> bool:
         """Return whether this is a global service's task on a node that keeps its tasks but takes no new ones."""
         node = self.known.node(task.node_id)
         if node is None or not is_global(self.service) or takes_new_tasks(node, self.service):
             return False
         if not running(task) and not self._matcher.clean(task):
-            return False  # it cannot be replaced there, so it need not start
+            return False  # it cannot be replaced on that node, so it need not start
         return keeps_tasks(node, self.service) and live(task) and holds_resources(task)
 
     def done(self, slot: Sequence[Task]) -> Task | None:
@@ -162,11 +162,15 @@ class _Snapshot:
         if is_job(self.service):
             return next((task for task in slot if task.status.state == TaskState.COMPLETE), None)
         for task in slot:
-            if live(task) and running(task) and (self._matcher.clean(task) or self._stays(task)):
+            if (
+                live(task)
+                and running(task)
+                and (self._matcher.clean(task) or self._stays_on_paused_node(task))
+            ):
                 return task
         newest = slot[0]
-        over = newest.status.state == TaskState.COMPLETE and not followed(newest, self.service)
-        return newest if over and self._matcher.clean(newest) else None
+        completed = newest.status.state == TaskState.COMPLETE and not followed(newest, self.service)
+        return newest if completed and self._matcher.clean(newest) else None
 
     def left(self, slot: Sequence[Task]) -> bool:
         """Return whether a slot (replica) that has not converged may still do so."""
@@ -175,7 +179,7 @@ class _Snapshot:
             return True
         node = self.known.node(newest.node_id)
         if is_global(self.service) and (node is None or not takes_new_tasks(node, self.service)):
-            return self._stays(newest)
+            return self._stays_on_paused_node(newest)
         return live(newest) or (newest.desired_state != TaskState.REMOVE and followed(newest, self.service))
 
     def given_up(self, slot: Sequence[Task]) -> bool:
@@ -193,7 +197,7 @@ def _progress(snapshot: _Snapshot) -> Progress:
     done = [task for _, task in found if task is not None]
     rest = [slot for slot, task in found if task is None and snapshot.left(slot)]
     desired = snapshot.desired()
-    over = len(done) >= desired > 0 and not rest and not any(map(running, done))
+    completed = len(done) >= desired > 0 and not rest and not any(map(running, done))
     failed = [task for task in snapshot.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
     return Progress(
         name=snapshot.service.spec.name,
@@ -203,7 +207,7 @@ def _progress(snapshot: _Snapshot) -> Progress:
         lagging=tuple(_lagging(snapshot, slot) for slot in rest),
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
-        verb="completed" if is_job(snapshot.service) or over else "running",
+        verb="completed" if is_job(snapshot.service) or completed else "running",
         notes=tuple(_notes(snapshot)),
         phase=_phase(snapshot.service),
     )
@@ -217,7 +221,7 @@ def _phase(service: Service) -> str:
     return found.text if found is not None else ""
 
 
-def _judged(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Progress:
+def _with_verdict(snapshot: _Snapshot, base: Progress, rolling_back: bool) -> Progress:
     status = snapshot.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         why = f"service {status.state.replace('_', ' ')}: {status.message}".rstrip(": ")
@@ -252,10 +256,10 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     previous = next((other for other in slot if other is not task), None)
     if not needs and fails_each_time(task, previous, snapshot.now):
         needs = "repair"
-    cause = pending_reason(task, snapshot.now) or _holds_back(snapshot, slot, task, needs)
+    cause = pending_reason(task, snapshot.now) or _inferred_reason(snapshot, slot, task, needs)
     if cause is not None and cause.code == Code.RESTART_DELAY:
         cause = restart_delay(task, snapshot.now, _previous_error(slot, task))
-    troubled = (bool(task.status.err) and not in_preflight(task)) or _tries_again(
+    troubled = (bool(task.status.err) and not in_preflight(task)) or _is_retrying(
         task, previous, snapshot.now
     )
     return Lagging(
@@ -263,7 +267,7 @@ def _lagging(snapshot: _Snapshot, slot: Sequence[Task]) -> Lagging:
     )
 
 
-def _tries_again(task: Task, previous: Task | None, now: float) -> bool:
+def _is_retrying(task: Task, previous: Task | None, now: float) -> bool:
     if not wanted(task) or running(task) or task.waiting_for:
         return False
     return task.not_before > now or (previous is not None and bool(previous.status.err))
@@ -278,22 +282,22 @@ def _needs(service: Service, task: Task) -> Needs:
         return "deploy" if waiting.find(Code.DEPENDENCY_NOT_DEPLOYED) else "service"
     if not running(task) or is_job(service):
         return ""
-    return "place" if _no_place_for_next(service) else "turn"
+    return "place" if _no_capacity_reason(service) else "turn"
 
 
-def _no_place_for_next(service: Service) -> Reason | None:
+def _no_capacity_reason(service: Service) -> Reason | None:
     """Return why no node would take the update's next task; None if the update is not waiting for that."""
     found = update_state(service.update_status) if service.update_status is not None else None
     return found and found.find(Code.NO_CAPACITY)
 
 
-def _holds_back(snapshot: _Snapshot, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
+def _inferred_reason(snapshot: _Snapshot, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
     """Return what a task is waiting for, when its own record has no reason. It is inferred from the service's update
     and the slot's other tasks."""
     if not wanted(task):
         return reason(Code.STOPPING)
     if running(task):
-        return _no_place_for_next(snapshot.service) if needs == "place" else None
+        return _no_capacity_reason(snapshot.service) if needs == "place" else None
     if task.desired_state == TaskState.READY and any(holds_resources(t) for t in slot if not wanted(t)):
         return reason(Code.WAITING_FOR_PREVIOUS_TASK)
     previous = _previous_error(slot, task)

@@ -38,7 +38,7 @@ class Wait:
     services: Sequence[str]
     """The ids of the services to wait for."""
     timeout: float | None = None
-    """Seconds; None waits until the services converge, fail, or stop making progress."""
+    """The timeout in seconds; None waits until the services converge, fail, or stop making progress."""
     rolling_back: bool = False
     quiet: bool = False
 
@@ -60,15 +60,15 @@ class _Watched:
         failures = 0
         while True:
             try:
-                there: set[str] = set()
+                present: set[str] = set()
                 async for event in client.events([("type", kind) for kind in _KINDS], snapshot=True):
                     failures = 0
                     if event.action == "synced":
-                        self._keep_only(there)
+                        self._keep_only(present)
                         self.synced = True
                     elif found := event.object.service or event.object.task or event.object.node:
-                        there.add(found.id)
-                        self._take(found, gone=event.action == "remove")
+                        present.add(found.id)
+                        self._apply(found, gone=event.action == "remove")
                     self.changed.set()
                 failures += 1
             except Unavailable:
@@ -77,13 +77,13 @@ class _Watched:
                     raise
             await asyncio.sleep(min(0.1 * failures, 1.0))
 
-    def _keep_only(self, there: Collection[str]) -> None:
+    def _keep_only(self, present: Collection[str]) -> None:
         """Drop objects that were removed while disconnected: there are no events for those."""
         for table in (self.known.services, self.known.nodes, *self.tasks.values()):
-            for each in [each for each in table.values() if each.id not in there]:
-                self._take(each, gone=True)
+            for each in [each for each in table.values() if each.id not in present]:
+                self._apply(each, gone=True)
 
-    def _take(self, found: Service | Task | Node, *, gone: bool) -> None:
+    def _apply(self, found: Service | Task | Node, *, gone: bool) -> None:
         table: dict[str, Any]  # of the kind that was found
         if isinstance(found, Task):
             table = self.tasks.get(found.service_id, {})
@@ -97,10 +97,10 @@ class _Watched:
 
     def assess(self, now: float, rolling_back: bool) -> list[Progress]:
         """Return the progress of each awaited service."""
-        mine = [service for each in self.ids if (service := self.known.services.get(each)) is not None]
+        awaited = [service for each in self.ids if (service := self.known.services.get(each)) is not None]
         return [
             assess(service, self.tasks[service.id].values(), now, self.known, rolling_back=rolling_back)
-            for service in mine
+            for service in awaited
         ]
 
 
@@ -128,7 +128,7 @@ async def converged(client: Client, what: Wait, clock: Clock, view: View) -> Non
 
 async def _watch(
     client: Client,
-    what: Wait,
+    wait: Wait,
     clock: Clock,
     watched: _Watched,
     view: View,
@@ -141,8 +141,8 @@ async def _watch(
             follower.result()
         found: list[Progress] = []
         if watched.synced:
-            found = watched.assess(clock.now(), what.rolling_back)
-            waiting = _unstable(watched, found, stable_since, clock)
+            found = watched.assess(clock.now(), wait.rolling_back)
+            waiting = _monitor_time_left(watched, found, stable_since, clock)
             view.show(found, waiting)
             failed = [each for each in found if each.verdict == "failed"]
             if watched.removed:
@@ -152,14 +152,14 @@ async def _watch(
             if found and not waiting and all(each.verdict == "stable" for each in found):
                 view.finish(found)
                 return
-            if what.timeout is None and (
+            if wait.timeout is None and (
                 reason := progress_deadline.over(found, watched.known.services.values(), clock.now())
             ):
-                going = [each for each in found if each.verdict != "stable"]
-                raise NotConverged(f"{await _explained(client, going, 'did not converge')}\n{reason}")
-        if what.timeout is not None and clock.monotonic() - started >= what.timeout:
-            going = [each for each in found if each.verdict != "stable"] or found
-            raise NotConverged(await _explained(client, going, f"not converged after {what.timeout:g} s"))
+                unstable = [each for each in found if each.verdict != "stable"]
+                raise NotConverged(f"{await _explained(client, unstable, 'did not converge')}\n{reason}")
+        if wait.timeout is not None and clock.monotonic() - started >= wait.timeout:
+            unstable = [each for each in found if each.verdict != "stable"] or found
+            raise NotConverged(await _explained(client, unstable, f"not converged after {wait.timeout:g} s"))
         watched.changed.clear()
         await _changed(watched, follower)
 
@@ -170,7 +170,7 @@ async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
         await until_first(waiter, follower, timeout=TICK)
 
 
-def _unstable(
+def _monitor_time_left(
     watched: _Watched, found: Sequence[Progress], stable_since: dict[str, float], clock: Clock
 ) -> float:
     """Return the seconds until every converged service has completed its monitor period; 0 if all have."""
@@ -188,16 +188,16 @@ def _unstable(
     return longest
 
 
-async def _explained(client: Client, failed: Sequence[Progress], what: str) -> str:
+async def _explained(client: Client, failed: Sequence[Progress], headline: str) -> str:
     parts: list[str] = []
     for each in failed:
-        text = f"service {each.name} {what}: {each.running}/{each.desired} {each.verb}"
+        text = f"service {each.name} {headline}: {each.running}/{each.desired} {each.verb}"
         if each.why:
             text = f"service {each.name}: {each.why}"
         reasons = [f"\n  {reason_of(lag)}" for lag in each.lagging[:MOST_REASONS]]
         log = await _last_lines(client, each)
         parts.append(text + "".join(reasons) + log)
-    return "\n".join(parts) or f"services {what}: no status was received"
+    return "\n".join(parts) or f"services {headline}: no status was received"
 
 
 async def _last_lines(client: Client, failed: Progress) -> str:
