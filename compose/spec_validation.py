@@ -78,16 +78,16 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
 
 def _check_domain_secrets(name: str, project: Project, report: Report) -> None:
     for index, attribute, key in secrets_of(project.services[name]):
-        place = project.place("services", name, "x-pyswarm", "domains", index, attribute)
+        location = project.place("services", name, "x-pyswarm", "domains", index, attribute)
         if key not in project.secrets:
-            report.error(f'secret "{key}" is not defined: add it to the top-level "secrets"', *place)
+            report.error(f'secret "{key}" is not defined: add it to the top-level "secrets"', *location)
         elif attribute == "basic_auth" and not project.secrets[key].external:
             content = project.contents["secret", key]
             try:
                 if not content.missing:
                     basic_auth_users(content.data)
             except Invalid as error:
-                report.error(f'secret "{key}": {error}', *place)
+                report.error(f'secret "{key}": {error}', *location)
 
 
 def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -> None:

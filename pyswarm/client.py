@@ -359,13 +359,15 @@ class Client:
         request = UpdateRequest(kind="volume", id=volume.id, node=node)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
-    async def _update_unless_changed(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
-        """Send an update request, and raise Conflict only if one of the object's `decisive` fields has changed since it
-        was `read`. Other changes are retried, because an object's version also grows with status changes, such as a
-        node's health, an update's progress or a volume's replicas."""
+    async def _update_unless_changed(
+        self, read: ObjectT, request: UpdateRequest, *guarded_fields: str
+    ) -> ObjectT:
+        """Send an update request, and raise Conflict only if one of the object's `guarded_fields` has changed
+        since it was `read`. Other changes are retried, because an object's version also grows with status changes, such
+        as a node's health, an update's progress or a volume's replicas."""
 
         def over(now: ObjectT) -> UpdateRequest:
-            same = all(getattr(now, name) == getattr(read, name) for name in decisive)
+            same = all(getattr(now, name) == getattr(read, name) for name in guarded_fields)
             return replace(request, version=(now if same else read).meta.version)
 
         return await self._write(read, over)

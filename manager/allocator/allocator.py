@@ -372,7 +372,7 @@ class Allocator:
             raise _AllocationBlocked(
                 f"{label} is already published by service {other.spec.name if other is not None else holder}"
             )
-        if not all(on_different_addresses(rival, port) for rival in same_number):
+        if not all(on_different_addresses(other_port, port) for other_port in same_number):
             raise _AllocationBlocked(
                 f"service {service.spec.name} publishes {label} twice: remove one of the two entries"
             )

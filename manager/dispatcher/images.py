@@ -141,12 +141,12 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     for the same services; nodes that ran it before; and the other managers, which may have been leaders."""
     own = view.tasks_of_node(node_id)
     tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
-    needing = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
-    if not needing:
+    requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
+    if not requesting_tasks:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
     users: set[str] = set()
     ran_before: set[str] = set()
-    for service_id in dict.fromkeys(task.service_id for task in needing if task.service_id):
+    for service_id in dict.fromkeys(task.service_id for task in requesting_tasks if task.service_id):
         for task in view.tasks_of_service(service_id):
             if reference not in images_of(task):
                 continue

@@ -206,11 +206,11 @@ class _Endpoint:
         disk is slow."""
         term = self.term
         async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
-            strikes = 0
-            while not sending.done() and strikes < 2:
+            failed_checks = 0
+            while not sending.done() and failed_checks < 2:
                 await until_first(sending, timeout=_TERM_CHECK_PERIOD)
                 if not sending.done() and await self._may_be_lost(term):
-                    strikes += 1
+                    failed_checks += 1
             if not sending.done():
                 raise Unavailable(
                     f"etcd at {self.address} lost its leader during a write: the outcome is unknown"

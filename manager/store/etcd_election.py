@@ -138,11 +138,11 @@ class Election:
         """Wait until this candidate is elected, which is when all older candidates are gone. Returns the fencing token,
         or None if the candidate's lease was lost meanwhile."""
         async with run_concurrently(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (
-            turn,
+            queued,
             lost,
         ):
-            await until_first(turn, lost)
-            return turn.result() if turn.done() and not lost.done() else None
+            await until_first(queued, lost)
+            return queued.result() if queued.done() and not lost.done() else None
 
     async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
         """Register as a candidate behind the existing ones, and wait until each of them is gone. Returns None if etcd
@@ -311,9 +311,9 @@ class _Lease:
         self._renewals = client.keep_alive(id, ttl, requested_at, self.lost.set)
         self._background = Background()
 
-    def lose_when(self, ending: Coroutine[None, None, object]) -> None:
-        """Treat the lease as lost as soon as the awaitable `ending` returns."""
-        self.run_while_held(self._until(ending))
+    def lose_when(self, loss: Coroutine[None, None, object]) -> None:
+        """Treat the lease as lost as soon as the awaitable `loss` returns."""
+        self.run_while_held(self._until(loss))
 
     def run_while_held(self, work: Coroutine[None, None, None]) -> None:
         """Run `work` for as long as the lease is held."""
@@ -353,9 +353,9 @@ class _Lease:
         """Stop renewing without marking the lease as lost."""
         await self._renewals.close()
 
-    async def _until(self, ending: Coroutine[None, None, object]) -> None:
+    async def _until(self, loss: Coroutine[None, None, object]) -> None:
         try:
-            await ending
+            await loss
         finally:
             self.lost.set()
 

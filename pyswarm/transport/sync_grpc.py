@@ -132,7 +132,7 @@ class _Connection:
         self._stream, self.sent, self.finished = self._stream + 2, self.sent + len(data), False
         self._socket.settimeout(timeout)
         self._socket.sendall((_preface() if self._stream == 1 else b"") + _request(self._stream, path, data))
-        body, block, ending = b"", b"", False
+        body, block, stream_ended = b"", b"", False
         while len(head := self._file.read(9)) == 9:
             kind, flags = head[3], head[4]
             data = self._file.read(int.from_bytes(head[:3], "big"))
@@ -143,11 +143,11 @@ class _Connection:
                 yield from messages
             elif kind in (_HEADERS, _CONTINUATION):
                 if kind == _HEADERS:
-                    ending = bool(flags & _END_STREAM)
+                    stream_ended = bool(flags & _END_STREAM)
                     data = _unpadded(data, flags)[5 if flags & _PRIORITY else 0 :]
                 block += data
                 if flags & _END_HEADERS:
-                    if ending:
+                    if stream_ended:
                         self.finished = True
                         return _check(_fields(block))
                     block = b""
