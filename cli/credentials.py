@@ -98,8 +98,8 @@ def find(server: str) -> Login:
             return Login(token=response.get("Secret", ""))
         return Login(username=response.get("Username", ""), password=response.get("Secret", ""))
     auths = cast("Mapping[str, Mapping[str, str]]", config.get("auths") or {})
-    for each, entry in auths.items():
-        if key(each) == name:
+    for address, entry in auths.items():
+        if key(address) == name:
             return _decode_login(entry)
     return Login()
 
@@ -144,8 +144,8 @@ def erase(server: str) -> bool:
     helper = _helper(config, name)
     if helper:
         _call(helper, "erase", name)
-    for each in known:
-        del auths[each]
+    for address in known:
+        del auths[address]
     _write({**config, "auths": auths})
     return True
 

@@ -222,19 +222,19 @@ def _report_error(error: Exception, debug: bool) -> int:
         import traceback
 
         traceback.print_exception(error)
-    for each in _flatten(error):
-        if isinstance(each, PyswarmError):
-            click.echo(_line(str(each)), err=True)
-        elif isinstance(each, OSError):
+    for cause in _flatten(error):
+        if isinstance(cause, PyswarmError):
+            click.echo(_line(str(cause)), err=True)
+        elif isinstance(cause, OSError):
             where, hint = (
-                (f"{each.filename}: " if each.filename else ""),
+                (f"{cause.filename}: " if cause.filename else ""),
                 ": this needs root, try again with sudo"
-                if each.errno in _PERMISSION_ERRORS and os.geteuid() != 0
-                else _DISK_ERRORS.get(each.errno or 0, ""),
+                if cause.errno in _PERMISSION_ERRORS and os.geteuid() != 0
+                else _DISK_ERRORS.get(cause.errno or 0, ""),
             )
-            click.echo(f"Error: {where}{each.strerror or each}{hint}", err=True)
+            click.echo(f"Error: {where}{cause.strerror or cause}{hint}", err=True)
         else:
-            text = f"Error: {type(each).__name__}: {each} (a bug in pyswarm; --debug shows where)"
+            text = f"Error: {type(cause).__name__}: {cause} (a bug in pyswarm; --debug shows where)"
             click.echo(text, err=True)
     return 1
 

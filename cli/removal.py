@@ -34,7 +34,7 @@ class Remaining:
     @property
     def names(self) -> str:
         """List the remaining objects: `service shop_web, task shop_web.1, network shop_default`."""
-        tasks = sorted(f"task {each.service_name}.{each.slot or each.node_id[:12]}" for each in self.tasks)
+        tasks = sorted(f"task {task.service_name}.{task.slot or task.node_id[:12]}" for task in self.tasks)
         return ", ".join(
             [*(f"service {each}" for each in self.services), *tasks, *(f"network {n}" for n in self.networks)]
         )
@@ -72,7 +72,7 @@ async def wait_until_gone(
 
 def _stop_timeout(tasks: Sequence[Task]) -> float:
     """Return the number of seconds that the slowest container may take to stop."""
-    periods = (each.spec.container.stop_grace_period for each in tasks)
+    periods = (task.spec.container.stop_grace_period for task in tasks)
     return STOP_MARGIN + max((GRACE_PERIOD if each is None else each for each in periods), default=0.0)
 
 
@@ -80,20 +80,20 @@ async def on_live_nodes(client: Client, tasks: Sequence[Task]) -> list[Task]:
     """Return the tasks except those on nodes that are down, whose state is unknown."""
     if not tasks:
         return []
-    nodes = {each.id: each for each in await client.nodes()}
-    return [each for each in tasks if not each.node_id or not lost(nodes.get(each.node_id))]
+    nodes = {node.id: node for node in await client.nodes()}
+    return [task for task in tasks if not task.node_id or not lost(nodes.get(task.node_id))]
 
 
 async def _remaining(client: Client, stack: str, ids: Collection[str] | None) -> Remaining:
     label = [("label", f"{STACK_LABEL}={stack}")]
     services, tasks = await asyncio.gather(client.services(label), client.tasks(label))
     networks = await client.networks(label) if ids is None else ()
-    selected = [each for each in tasks if ids is None or each.service_id in ids]
-    nodes = {each.id: each for each in await client.nodes()} if selected else {}
+    selected = [task for task in tasks if ids is None or task.service_id in ids]
+    nodes = {node.id: node for node in await client.nodes()} if selected else {}
     down = {each.node_id for each in selected if each.node_id and lost(nodes.get(each.node_id))}
     return Remaining(
-        services=tuple(sorted(each.spec.name for each in services if ids is None or each.id in ids)),
+        services=tuple(sorted(service.spec.name for service in services if ids is None or service.id in ids)),
         tasks=tuple(each for each in selected if each.node_id not in down),
-        networks=tuple(sorted(each.spec.name for each in networks)),
+        networks=tuple(sorted(network.spec.name for network in networks)),
         down=tuple(sorted(nodes[id].description.hostname or id for id in down if id in nodes)),
     )

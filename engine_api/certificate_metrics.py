@@ -17,9 +17,11 @@ def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
         "Whether the domain's state is Warning or Failed; the reason label says why",
         labels=("host", "path", "reason"),
     )
-    for each in domains:
-        has_problem = needs_attention(each)
-        unhealthy.add_metric((each.host, each.path, each.reasons[0].code if has_problem else ""), has_problem)
+    for domain in domains:
+        has_problem = needs_attention(domain)
+        unhealthy.add_metric(
+            (domain.host, domain.path, domain.reasons[0].code if has_problem else ""), has_problem
+        )
     labels = ("host", "source")
     expiry = GaugeMetricFamily(
         "pyswarm_certificate_expiry_time_seconds",
@@ -36,10 +38,10 @@ def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
         "Whether the last attempt to get the host's certificate failed",
         labels=labels,
     )
-    for each in {each.host: each for each in domains if each.tls != "off"}.values():
-        values, codes = (each.host, each.tls), {reason.code for reason in each.reasons}
-        if each.not_after:
-            expiry.add_metric(values, each.not_after)
+    for domain in {domain.host: domain for domain in domains if domain.tls != "off"}.values():
+        values, codes = (domain.host, domain.tls), {reason.code for reason in domain.reasons}
+        if domain.not_after:
+            expiry.add_metric(values, domain.not_after)
         expiring.add_metric(values, bool(codes & {Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED}))
-        failing.add_metric(values, each.attempt_failed)
+        failing.add_metric(values, domain.attempt_failed)
     yield from (unhealthy, expiry, expiring, failing)

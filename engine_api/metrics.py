@@ -124,7 +124,7 @@ def _cluster(scrape: Scrape) -> Iterator[Metric]:
     )
     yield _by_state("swarm_manager_nodes", "nodes", NodeState, (each.status.state for each in scrape.nodes))
     yield _by_state(
-        "swarm_manager_tasks_total", "tasks", TaskState, (each.status.state for each in scrape.tasks)
+        "swarm_manager_tasks_total", "tasks", TaskState, (task.status.state for task in scrape.tasks)
     )
     managers = GaugeMetricFamily(
         "pyswarm_managers", "Number of managers by reachability", labels=("reachability",)
@@ -182,9 +182,9 @@ def _services(scrape: Scrape) -> Iterator[Metric]:
         "swarm_service_replicas_running", "Number of the service's tasks that are running", labels=labels
     )
     counts = counts_of(scrape.services, scrape.tasks)
-    for each in scrape.services:
-        values, count = (each.spec.name, each.id, each.spec.mode.kind), counts[each.id]
-        desired.add_metric(values, _desired_tasks(each, count))
+    for service in scrape.services:
+        values, count = (service.spec.name, service.id, service.spec.mode.kind), counts[service.id]
+        desired.add_metric(values, _desired_tasks(service, count))
         running.add_metric(values, count.running)
     yield desired
     yield running
@@ -197,7 +197,7 @@ def _service_health(scrape: Scrape) -> Iterator[Metric]:
         "Whether the service is failing or blocked; the reason label has the reason code",
         labels=("service_name", "reason"),
     )
-    known = Known({each.id: each for each in scrape.nodes}, {each.id: each for each in scrape.services})
+    known = Known({node.id: node for node in scrape.nodes}, {each.id: each for each in scrape.services})
     tasks: dict[str, list[Task]] = {}
     for task in scrape.tasks:
         tasks.setdefault(task.service_id, []).append(task)
@@ -230,18 +230,18 @@ def _volumes(scrape: Scrape) -> Iterator[Metric]:
         "Seconds for which the volume's last snapshot paused its containers",
         labels=("volume",),
     )
-    for each in scrape.volumes:
-        if seconds := last_freeze(each):
-            frozen.add_metric((each.spec.name,), seconds)
+    for volume in scrape.volumes:
+        if seconds := last_freeze(volume):
+            frozen.add_metric((volume.spec.name,), seconds)
         kinds = (
-            ("copy", each.spec.copies > 1, copied_at(each)),
-            ("backup", each.spec.backup, each.backups.at),
+            ("copy", volume.spec.copies > 1, copied_at(volume)),
+            ("backup", volume.spec.backup, volume.backups.at),
         )
         for kind, wanted, timestamp in kinds:
-            if wanted and (each.node_id or each.scattered):
-                failed.add_metric((each.spec.name, kind), kind in failing(each))
-                newest.add_metric((each.spec.name, kind), timestamp)
-                overdue.add_metric((each.spec.name, kind), kind in late(each, scrape.now))
+            if wanted and (volume.node_id or volume.scattered):
+                failed.add_metric((volume.spec.name, kind), kind in failing(volume))
+                newest.add_metric((volume.spec.name, kind), timestamp)
+                overdue.add_metric((volume.spec.name, kind), kind in late(volume, scrape.now))
     yield from (failed, newest, overdue, frozen)
 
 
@@ -257,7 +257,7 @@ def _desired_tasks(service: Service, counts: ServiceCounts) -> int:
 
 
 def _containers(scrape: Scrape) -> Iterator[Metric]:
-    tasks = {each.id: each for each in scrape.tasks}
+    tasks = {task.id: task for task in scrape.tasks}
     rows = [(_labels(tasks[use.task_id]), use) for use in scrape.stats if use.task_id in tasks]
     for kind, table in ((CounterMetricFamily, _COUNTERS), (GaugeMetricFamily, _GAUGES)):
         for name, help, value in table:

@@ -27,10 +27,10 @@ def traffic_families(domains: Sequence[Domain]) -> Iterator[Metric]:
         labels=_LABELS,
     )
     for domain in domains:
-        for each in domain.traffic:
-            labels = (domain.host, domain.path, domain.service, each.node)
-            requests.add_metric(labels, each.requests)
-            errors.add_metric((*labels, "4xx"), each.client_errors)
-            errors.add_metric((*labels, "5xx"), each.errors)
-            latency.add_metric(labels, each.latency)
+        for traffic in domain.traffic:
+            labels = (domain.host, domain.path, domain.service, traffic.node)
+            requests.add_metric(labels, traffic.requests)
+            errors.add_metric((*labels, "4xx"), traffic.client_errors)
+            errors.add_metric((*labels, "5xx"), traffic.errors)
+            latency.add_metric(labels, traffic.latency)
     yield from (requests, errors, latency)

@@ -64,7 +64,7 @@ class Tables:
 
     def behind_proxy(self, task: Task) -> bool:
         """Return whether the HTTP proxy of any node may be sending requests to the task."""
-        return task.proxied or any(each.service_id == task.service_id for each in self.proxy.services)
+        return task.proxied or any(service.service_id == task.service_id for service in self.proxy.services)
 
     def reached_from(self, task: Task, *, except_node: str) -> bool:
         """Return whether nodes other than `except_node` (a node id) may be sending traffic to the task, over one of its

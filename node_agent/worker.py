@@ -277,7 +277,11 @@ class Worker:
         return next((id for id, each in self._runs(container) if each.container == "started"), "")
 
     def _runs(self, container: str) -> list[tuple[str, Supervisor]]:
-        return [(id, each) for id, each in self._supervisors.items() if each.task.layer == container]
+        return [
+            (id, supervisor)
+            for id, supervisor in self._supervisors.items()
+            if supervisor.task.layer == container
+        ]
 
     async def remove_all(self) -> None:
         """Stop and remove every task and the network, because the node is leaving its cluster."""
@@ -297,7 +301,7 @@ class Worker:
     async def _reconnect(self) -> None:
         """Update the interfaces of running standalone containers whose networks have changed."""
         for id, supervisor in self._supervisors.items():
-            networks = frozenset(each.network_id for each in supervisor.task.networks)
+            networks = frozenset(attachment.network_id for attachment in supervisor.task.networks)
             if is_standalone(supervisor.task) and supervisor.running and networks != supervisor.connected:
                 await attempt("change its networks", id, supervisor.reconnect())
         self._assignments_changed.set()
@@ -342,7 +346,9 @@ class Worker:
         no longer requested. A preflight tests whether the replacement could start on this node.
         """
         preflights = {
-            each.task.preflight_for: each for each in self._supervisors.values() if not each.stopping
+            supervisor.task.preflight_for: supervisor
+            for supervisor in self._supervisors.values()
+            if not supervisor.stopping
         }
         for successor_id in self._preflights.keys() - preflights.keys():
             self._preflights.pop(successor_id).cancel()
@@ -426,7 +432,7 @@ class Worker:
             await self._storage.known(),
         )
         known = {task_id for each in found for task_id in each}
-        layers = {each.task.layer for each in self._supervisors.values()}
+        layers = {supervisor.task.layer for supervisor in self._supervisors.values()}
         unknown = sorted(known - set(self._supervisors) - layers)
         for task_id in unknown:
             _log.info("removing task %s, which is not assigned to this node", task_id)
@@ -496,7 +502,8 @@ class Worker:
         with suppress(TimeoutError):
             async with asyncio.timeout(REMOVAL_TIMEOUT):
                 while any(
-                    id in owners or each.task.layer in owners for id, each in self._supervisors.items()
+                    id in owners or supervisor.task.layer in owners
+                    for id, supervisor in self._supervisors.items()
                 ):
                     await self._task_removed.wait()
 

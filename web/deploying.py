@@ -136,7 +136,7 @@ class Loaded:
     @property
     def serialized(self) -> dict[str, Any]:
         return {
-            "problems": [_serialize_problem(each, self.root) for each in self.problems],
+            "problems": [_serialize_problem(problem, self.root) for problem in self.problems],
             "warnings": [_serialize_problem(each, self.root) for each in dict.fromkeys(self.warnings)],
             "missing": [_file_name(each, self.root) for each in self.missing],
             "services": sorted(self.project.services) if self.project is not None else [],
@@ -218,10 +218,10 @@ def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
 
     return [
         Problem(
-            f"the web UI does not build images: {each.image} must exist already, or use `pyswarm stack deploy`",
-            *project.place("services", each.service, "build"),
+            f"the web UI does not build images: {build.image} must exist already, or use `pyswarm stack deploy`",
+            *project.place("services", build.service, "build"),
         )
-        for each in specs.builds
+        for build in specs.builds
     ]
 
 
@@ -265,7 +265,7 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
     check_name(given.stack)
     found = await asyncio.to_thread(load, given)
     if found.problems or found.specs is None:
-        raise Invalid("\n".join(_strip_upload_dir(str(each)) for each in found.problems))
+        raise Invalid("\n".join(_strip_upload_dir(str(problem)) for problem in found.problems))
     return given, found, found.specs
 
 

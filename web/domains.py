@@ -13,7 +13,7 @@ from web.request import Call, Route, json_response
 
 async def domains(call: Call) -> web.StreamResponse:
     now = call.clock.now()
-    return json_response([_domain(each, now) for each in await call.client.domains()])
+    return json_response([_domain(domain, now) for domain in await call.client.domains()])
 
 
 def _domain(domain: Domain, now: float) -> Mapping[str, object]:

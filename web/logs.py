@@ -72,7 +72,9 @@ async def _logs_request(call: Call) -> LogsRequest:
     services, tasks = await chosen(call.client, call.texts("of"))
     if call.texts("of") and not services and not tasks:
         raise Invalid("no service, task or stack with that name has logs")
-    return LogsRequest(services=tuple(each.id for each in services), tasks=tuple(each.id for each in tasks))
+    return LogsRequest(
+        services=tuple(service.id for service in services), tasks=tuple(task.id for task in tasks)
+    )
 
 
 def _number(call: Call, name: str) -> float:
@@ -100,7 +102,7 @@ async def history(call: Call) -> web.StreamResponse:
     while True:
         piece = await _read_batch(call.client, wanted, before, tail)
         read += piece.read
-        warnings += [each for each in piece.warnings if each not in warnings]
+        warnings += [warning for warning in piece.warnings if warning not in warnings]
         batch_rows = map(rows.of, piece.lines)
         found[:0] = [row for row in batch_rows if find in row[3].casefold()] if find else batch_rows
         if piece.before is None or len(found) >= PAGE_SIZE // 4 or read >= MAX_READ:
@@ -205,7 +207,7 @@ async def file(call: Call) -> web.StreamResponse:
     client, wanted = call.client, await _logs_request(call)
     wanted = replace(wanted, until=_number(call, "until"))
     find = call.text("find").casefold()
-    nodes = {each.id: each.description.hostname for each in await client.nodes()}
+    nodes = {node.id: node.description.hostname for node in await client.nodes()}
     prefix = Prefix(nodes, resolve=True, task_ids=True, full=False, slots=1)
     name = "-".join(call.texts("of")) or "cluster"
     safe = "".join(each if each.isalnum() or each in "._-" else "_" for each in name)[:80]

@@ -13,11 +13,11 @@ async def channels(call: Call) -> web.StreamResponse:
     return json_response(
         [
             {
-                "name": each.id,
-                "waiting": len(each.outbox),
-                **{name: getattr(each, name) for name in _VISIBLE_FIELDS},
+                "name": channel.id,
+                "waiting": len(channel.outbox),
+                **{name: getattr(channel, name) for name in _VISIBLE_FIELDS},
             }
-            for each in await call.client.channels()
+            for channel in await call.client.channels()
         ]
     )
 

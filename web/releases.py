@@ -74,7 +74,9 @@ async def diff(call: Call) -> web.StreamResponse:
     if call.text("from"):
         first = _number(call.text("from"))
     else:
-        before = current([each for each in await call.client.revisions(name) if each.number < number])
+        before = current(
+            [revision for revision in await call.client.revisions(name) if revision.number < number]
+        )
         first = before.number if before is not None else 0
     old = (await call.client.revision(name, first)).content if first else RevisionContent()
     labels = f"revision {first}" if first else "nothing", f"revision {number}"

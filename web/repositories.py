@@ -15,7 +15,7 @@ from web.request import Call, Route, json_response
 
 async def repositories(call: Call) -> web.StreamResponse:
     sources = await call.client.git_sources()
-    newest = {each.stack: each for each in await call.client.revisions()} if sources else {}
+    newest = {revision.stack: revision for revision in await call.client.revisions()} if sources else {}
     return json_response([_serialize(each, newest.get(each.id)) for each in sources])
 
 

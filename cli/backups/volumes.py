@@ -91,7 +91,9 @@ async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volu
     """Write archives of volumes from one node into the backup, and return the names of the volumes that the
     node's agent sent.
     """
-    hooks = {each.spec.name: {"before": each.spec.before, "after": each.spec.after} for each in volumes}
+    hooks = {
+        volume.spec.name: {"before": volume.spec.before, "after": volume.spec.after} for volume in volumes
+    }
     written = [volumes[0].spec.name]
     request = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
     writer.begin_volume(written[0])
@@ -110,7 +112,7 @@ async def _per_node_volumes(client: Client) -> str:
     """Return the names of the per-node volumes, which a cluster backup leaves out because each node has
     different data.
     """
-    return _names([each for each in await client.volumes() if each.scattered or each.spec.per_node])
+    return _names([volume for volume in await client.volumes() if volume.scattered or volume.spec.per_node])
 
 
 def _names(volumes: Sequence[Volume]) -> str:

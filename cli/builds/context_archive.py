@@ -24,9 +24,9 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
 
 def require_directories(context: Path, extra_contexts: Sequence[tuple[str, Path]]) -> None:
     """Raise Invalid unless the context and the additional contexts are directories."""
-    for each in (context, *(source for _, source in extra_contexts)):
-        if not each.is_dir():
-            raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
+    for directory in (context, *(source for _, source in extra_contexts)):
+        if not directory.is_dir():
+            raise Invalid(f"unable to prepare context: path {str(directory)!r} not found")
 
 
 def pack(

@@ -39,7 +39,7 @@ async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[o
 def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
     """Return, for each build, the positions of the earlier builds that it must wait for. Two builds keep their order
     if one produces an image name that the other uses or also produces."""
-    given = [_names((each.image, *each.tags)) for each in builds]
+    given = [_names((build.image, *build.tags)) for build in builds]
     used = [_used_images(each) for each in builds]
 
     def uses(one: int, other: int) -> bool:

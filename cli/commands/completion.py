@@ -42,7 +42,7 @@ def complete_stacks() -> Complete:
         from pyswarm.specs import STACK_LABEL
 
         return sorted(
-            {each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])}
+            {service.spec.labels[STACK_LABEL] for service in await client.services([("label", STACK_LABEL)])}
         )
 
     return _completer(names)

@@ -174,16 +174,16 @@ async def stats(
 ) -> None:
     """Display live resource usage of containers, busiest first, until interrupted."""
     shares = CpuShares()
-    machines = {each.id: each.description for each in await client.nodes()}
+    machines = {node.id: node.description for node in await client.nodes()}
     layout = LAYOUT
     if len(machines) > 1:
         layout = LAYOUT.with_columns(
             "Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name"))
         )
     while True:
-        found = [each for each in await _tasks(client, names) if everything or state(each) == "running"]
+        found = [task for task in await _tasks(client, names) if everything or state(task) == "running"]
         tasks = {each.id: each for each in found}
-        usage = {each.task_id: each for each in await client.stats(list(tasks))}
+        usage = {sample.task_id: sample for sample in await client.stats(list(tasks))}
         busy = {
             id: shares.share(use, tasks[id].status.started_at) for id, use in usage.items() if id in tasks
         }

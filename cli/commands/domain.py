@@ -66,8 +66,8 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
     if not format and not quiet:
-        for each in filter(described.needs_attention, found):
-            explain(each)
+        for failing in filter(described.needs_attention, found):
+            explain(failing)
 
 
 @domain.command()
@@ -94,12 +94,12 @@ async def renew(client: Client, host: str, detach: bool) -> None:
     if detach:
         return
     found = (await wait_until_settled(client, lambda each: each.host == host and each.tls != "off"))[:1]
-    for each in found:
-        if each.attempt_failed or each.state == "pending":
-            explain(each)
+    for renewed in found:
+        if renewed.attempt_failed or renewed.state == "pending":
+            explain(renewed)
             click.get_current_context().exit(1)
         click.echo(
-            f"{host} has a new certificate, which expires {described.expiry(each, current_app().now())}"
+            f"{host} has a new certificate, which expires {described.expiry(renewed, current_app().now())}"
         )
 
 

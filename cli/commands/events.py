@@ -31,7 +31,7 @@ def event_attributes(event: EventMessage) -> dict[str, str]:
         found |= {"state": node.status.state.name.lower(), "availability": node.spec.availability}
         found |= {
             "role": node.spec.role,
-            "findings": " ".join(each.check for each in node.description.findings),
+            "findings": " ".join(finding.check for finding in node.description.findings),
         }
     if service is not None:
         found["image"] = service.spec.task.container.image

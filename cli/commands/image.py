@@ -111,10 +111,12 @@ async def _send_to_each(
     """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
     responses: list[Answer] = []
     failures = inspection.Failures()
-    for each, name in where:
+    for node_id, name in where:
         with failures.collect(f"node {name}" if name else ""):
             responses.append(
-                await node_client.ask(client, request, node=each, say=on_progress or _progress_printer(name))
+                await node_client.ask(
+                    client, request, node=node_id, say=on_progress or _progress_printer(name)
+                )
             )
     failures.finish()
     return responses
@@ -377,7 +379,9 @@ async def needed_by_services(client: Client) -> list[str]:
 
     They must not be pruned.
     """
-    specs = [spec for each in await client.services() for spec in (each.spec, each.previous_spec) if spec]
+    specs = [
+        spec for service in await client.services() for spec in (service.spec, service.previous_spec) if spec
+    ]
     return sorted({spec.task.container.image for spec in specs})
 
 
@@ -476,8 +480,8 @@ async def build(
         ulimits=ulimit,
         limits={flag.replace("_", "-"): value for flag, value in limits.items() if value},
     )
-    for each, name in await targets(client, node, all_nodes):
-        response = await build_on(client, request, each, stderr_printer(quiet, name))
+    for node_id, name in await targets(client, node, all_nodes):
+        response = await build_on(client, request, node_id, stderr_printer(quiet, name))
         click.echo(response["id"])
         if iidfile is not None:
             Path(iidfile).write_text(f"sha256:{response['id']}")

@@ -133,10 +133,10 @@ async def load(client: Client, input: str | None, node: str, all_nodes: bool) ->
     where = await targets(client, node, all_nodes)
     if input is None and len(where) > 1:
         raise Invalid("standard input can be read only once: --all-nodes needs --input")
-    for each, name in where:
+    for node_id, name in where:
         with _input(input) as file:
             response = await node_client.ask(
-                client, LoadImages(), node=each, data=context_archive.read_chunks(file)
+                client, LoadImages(), node=node_id, data=context_archive.read_chunks(file)
             )
         _print_loaded(response["loaded"], name)
 

@@ -149,9 +149,9 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
 def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Simulate a machine failure: disconnect its network and kill all its processes."""
     found = _load(name, directory)
-    for each in [found.machine(machine_name) for machine_name in machine]:
-        each.kill()
-        click.echo(each.name)
+    for target in [found.machine(machine_name) for machine_name in machine]:
+        target.kill()
+        click.echo(target.name)
 
 
 @lab.command(cls=GoCommand)
@@ -160,9 +160,9 @@ def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
     """Boot machines that were killed. Only their disks are preserved."""
     found = _load(name, directory)
-    for each in [found.machine(machine_name) for machine_name in machine]:
-        each.start()
-        click.echo(each.name)
+    for target in [found.machine(machine_name) for machine_name in machine]:
+        target.start()
+        click.echo(target.name)
 
 
 @lab.command(cls=GoCommand)

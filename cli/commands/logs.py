@@ -80,8 +80,8 @@ async def logs(
     services, tasks = await chosen(client, names)
     now = current_app().now()
     request = LogsRequest(
-        services=tuple(each.id for each in services),
-        tasks=tuple(each.id for each in tasks),
+        services=tuple(service.id for service in services),
+        tasks=tuple(task.id for task in tasks),
         follow=follow,
         tail=parse_tail(tail),
         since=moment(since, now),
@@ -90,7 +90,9 @@ async def logs(
     prefix = None
     if not raw:
         nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
-        slots = max([1, *(each.spec.mode.replicas for each in services), *(each.slot for each in tasks)])
+        slots = max(
+            [1, *(service.spec.mode.replicas for service in services), *(task.slot for task in tasks)]
+        )
         prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
     threshold = Threshold(level) if level else None
 

@@ -143,9 +143,9 @@ def pools(
                 )
 
     def pool_for(network: _Subnet, kind: str, text: str) -> int:
-        for index, each in enumerate(found):
-            same_family = each.version == network.version
-            if same_family and network.network_address in each and network.broadcast_address in each:
+        for index, subnet in enumerate(found):
+            same_family = subnet.version == network.version
+            if same_family and network.network_address in subnet and network.broadcast_address in subnet:
                 return index
         raise Invalid(f"no matching subnet for {kind} {text}: add one with --subnet")
 

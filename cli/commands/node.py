@@ -61,9 +61,9 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
     own = "" if quiet else (await client.info()).node_id
     click.echo(formatted(rows.nodes(found, own), rows.NODES, format, quiet), nl=False)
     if not format and not quiet:
-        for each in found:
-            for finding in each.description.findings:
-                warn(paragraph(f"{each.description.hostname}: {finding.text}: {finding.remedy}", rest="  "))
+        for member in found:
+            for finding in member.description.findings:
+                warn(paragraph(f"{member.description.hostname}: {finding.text}: {finding.remedy}", rest="  "))
 
 
 @node.command()

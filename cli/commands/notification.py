@@ -63,16 +63,18 @@ async def list_channels(client: Client, format: str, quiet: bool) -> None:
     """List notification channels and their delivery state."""
     shown = [
         row(
-            Name=each.id,
-            Service=each.service,
-            Topics=",".join(each.topics) or "all",
-            Stacks=",".join(each.stacks) or "all",
-            Delivered=human.ago(each.delivered_at, current_app().now()) if each.delivered_at else "never",
-            Waiting=len(each.outbox),
-            Dropped=each.dropped,
-            Error=each.error,
+            Name=channel.id,
+            Service=channel.service,
+            Topics=",".join(channel.topics) or "all",
+            Stacks=",".join(channel.stacks) or "all",
+            Delivered=human.ago(channel.delivered_at, current_app().now())
+            if channel.delivered_at
+            else "never",
+            Waiting=len(channel.outbox),
+            Dropped=channel.dropped,
+            Error=channel.error,
         )
-        for each in await client.channels()
+        for channel in await client.channels()
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
 

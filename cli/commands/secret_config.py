@@ -122,14 +122,14 @@ def _ls(noun: Noun[T]) -> click.Command:
     return ls
 
 
-def _row(each: Secret | Config, now: float) -> Struct:
-    driver = {"Driver": each.spec.driver.name if each.spec.driver else ""} if isinstance(each, Secret) else {}
+def _row(obj: Secret | Config, now: float) -> Struct:
+    driver = {"Driver": obj.spec.driver.name if obj.spec.driver else ""} if isinstance(obj, Secret) else {}
     return row(
-        each.spec.labels,
-        ID=each.id,
-        Name=each.spec.name,
-        CreatedAt=human.ago(each.meta.created_at, now),
-        UpdatedAt=human.ago(each.meta.updated_at, now),
+        obj.spec.labels,
+        ID=obj.id,
+        Name=obj.spec.name,
+        CreatedAt=human.ago(obj.meta.created_at, now),
+        UpdatedAt=human.ago(obj.meta.updated_at, now),
         **driver,
     )
 

@@ -60,7 +60,7 @@ def stack() -> None:
 
 def _reject_file_name(context: click.Context, parameter: click.Parameter, name: str) -> str:
     """Catch `stack deploy compose.yml`, where the user has given the Compose file in place of the stack's name."""
-    reads = any(each.name == "files" for each in context.command.params)
+    reads = any(param.name == "files" for param in context.command.params)
     if (
         reads
         and not context.params.get("files")
@@ -113,7 +113,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
         warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
         return
     if filters:
-        matching = {each.id for each in await client.services(values.filters(filters))}
+        matching = {service.id for service in await client.services(values.filters(filters))}
         found = [each for each in found if each.id in matching]
     click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
 
@@ -137,8 +137,8 @@ async def ps(
     if not tasks and not await client.services(label):
         raise NotFound(f"nothing found in stack: {name}{await suggestion(client, name)}")
     if filters:
-        matching = {each.id for each in await client.tasks(values.filters(filters))}
-        tasks = tuple(each for each in tasks if each.id in matching)
+        matching = {task.id for task in await client.tasks(values.filters(filters))}
+        tasks = tuple(task for task in tasks if task.id in matching)
     await show_tasks(client, tasks, **shown)
 
 

@@ -113,7 +113,7 @@ def load(name: str, sources: Sources, recorder: Recorder | None = None) -> tuple
 def _warn_of_bound_files(project: Project, specs: StackSpecs) -> None:
     """Warn about bind mounts of the project's files. A deploy does not restart a service when such a file changes."""
     for service in specs.services:
-        for source in (Path(each.source) for each in service.task.container.mounts if each.type == "bind"):
+        for source in (Path(mount.source) for mount in service.task.container.mounts if mount.type == "bind"):
             if source.is_relative_to(project.directory) and source.is_file():
                 warn(
                     f"warning: {service.name} binds the file {source}: a deploy does not notice when it changes. "
@@ -128,8 +128,8 @@ async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpe
     if found.parent not in Path.cwd().parents:
         return
     services = await client.services([("label", f"{STACK_LABEL}={specs.stack}")])
-    deployed = {each.spec.name for each in services if ONE_OFF_LABEL not in each.spec.labels}
-    if missing := sorted(deployed - {each.name for each in specs.services}):
+    deployed = {service.spec.name for service in services if ONE_OFF_LABEL not in service.spec.labels}
+    if missing := sorted(deployed - {spec.name for spec in specs.services}):
         raise Invalid(
             f"this directory has no Compose file, and the nearest one, {found}, seems to belong to another project: "
             f"it does not define {', '.join(missing)}, which stack {specs.stack} runs. Choose the file with -c FILE"
@@ -401,7 +401,7 @@ async def _show_plan(
     if found.refused:
         warn(f"warning: a deploy would be refused: {found.refused}")
     if specs.builds:
-        images = ", ".join(sorted({each.image for each in specs.builds}))
+        images = ", ".join(sorted({build.image for build in specs.builds}))
         warn(
             f"note: a deploy first builds {images}. This plan uses the last build; `pyswarm stack plan --build` "
             "includes changes to the sources"

@@ -104,8 +104,8 @@ async def _details(
     click.echo("\nLocal Volumes space usage:\n")
     rows = [
         row(Name=name, Links=str(_links(tasks, name)), Size=human.decimal_size(size))
-        for each in volumes
-        for name, size in sorted(each.items())
+        for volume in volumes
+        for name, size in sorted(volume.items())
     ]
     click.echo(formatted(rows, VOLUMES), nl=False)
 

@@ -96,7 +96,9 @@ def container_row(
         ),
         Names=task.name,
         Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
-        Networks=",".join(networks.get(each.network_id, each.network_id) for each in task.networks),
+        Networks=",".join(
+            networks.get(attachment.network_id, attachment.network_id) for attachment in task.networks
+        ),
         LocalVolumes=str(sum(mount.type == "volume" for mount in spec.mounts)),
         Size=human.decimal_size((sizes or {}).get(task.layer or task.id, 0)),
         Node=node.description.hostname if node else task.node_id,
@@ -134,7 +136,7 @@ async def ps(
     container_filters.check(pairs, MANAGERS)
     count = 1 if latest else last
     server_filters = [(key, value) for key, value in pairs if key in MANAGERS]
-    networks = {each.id: each.spec.name for each in await client.networks()}
+    networks = {network.id: network.spec.name for network in await client.networks()}
     found = [each for each in await client.tasks(server_filters) if each.status.container_id]
     found.sort(key=lambda task: (-task.meta.created_at, task.id))
     found = container_filters.chosen(found, lambda each: container_filters.traits(each, networks), pairs)

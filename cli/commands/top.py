@@ -86,16 +86,16 @@ class Watch:
     ) -> str:
         """Render the screen with as many services as fit, highest CPU usage first."""
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
-        by_node: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in nodes}
-        by_service: dict[str, ResourceUsage] = {each.id: ResourceUsage() for each in services}
-        seen = {each.task_id: each for each in stats}
+        by_node: dict[str, ResourceUsage] = {node.id: ResourceUsage() for node in nodes}
+        by_service: dict[str, ResourceUsage] = {service.id: ResourceUsage() for service in services}
+        seen = {sample.task_id: sample for sample in stats}
         for id, task in running.items():
             for use in (by_node.get(task.node_id), by_service.get(task.service_id)):
                 if use is not None:
                     use.tasks += 1
                     self._add(use, seen.get(id), task)
-        by_machine = {each.id: each for each in machines}
-        first = formatted([_node(each, by_node[each.id], by_machine.get(each.id)) for each in nodes], NODES)
+        by_machine = {machine.id: machine for machine in machines}
+        first = formatted([_node(node, by_node[node.id], by_machine.get(node.id)) for node in nodes], NODES)
         counts = counts_of(services, tasks)
         order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
         max_rows = max(3, height - first.count("\n") - 4)
@@ -137,7 +137,7 @@ def _node(node: Node, use: ResourceUsage, machine_usage: api.Use | None) -> Stru
         Disk=f"{human.binary_size(machine_usage.disk)} / {human.binary_size(machine_usage.disk_size)}"
         if machine_usage
         else "",
-        Warnings=", ".join(dict.fromkeys(each.check for each in node.description.findings)),
+        Warnings=", ".join(dict.fromkeys(finding.check for finding in node.description.findings)),
     )
 
 

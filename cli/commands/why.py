@@ -50,10 +50,12 @@ def why(names: tuple[str, ...]) -> int:
 
 async def _fetch_cluster(client: Client, now: float) -> Cluster:
     known = Known(
-        nodes={each.id: each for each in await client.nodes()},
-        services={each.id: each for each in await client.services()},
+        nodes={node.id: node for node in await client.nodes()},
+        services={service.id: service for service in await client.services()},
     )
-    domains = await client.domains() if any(each.spec.domains for each in known.services.values()) else ()
+    domains = (
+        await client.domains() if any(service.spec.domains for service in known.services.values()) else ()
+    )
     repositories: Sequence[GitSource] = ()
     with suppress(PyswarmError):  # managers older than 0.3.0 do not have this RPC
         repositories = await client.git_sources()
@@ -74,7 +76,9 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):
         service = await client.get(Service, name)
-        own = (diagnosis.domain(each, cluster) for each in cluster.domains if each.service_id == service.id)
+        own = (
+            diagnosis.domain(domain, cluster) for domain in cluster.domains if domain.service_id == service.id
+        )
         return [diagnosis.service(service, cluster), *(each for each in own if not each.well)]
     with suppress(NotFound):
         return [diagnosis.node(await client.get(Node, name), cluster)]
@@ -82,11 +86,13 @@ async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Ans
         return [diagnosis.task(await client.get(Task, name), cluster)]
     with suppress(NotFound):
         return [diagnosis.volume(await client.get(Volume, name), cluster)]
-    if found := [each for each in cluster.domains if name.rstrip("/") in (each.host, each.address, each.url)]:
+    if found := [
+        domain for domain in cluster.domains if name.rstrip("/") in (domain.host, domain.address, domain.url)
+    ]:
         return [diagnosis.domain(each, cluster) for each in found]
     names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
     names += map(cluster.host, cluster.known.nodes)
-    names += (each.host for each in cluster.domains)
+    names += (domain.host for domain in cluster.domains)
     raise NotFound(f"no such service, task, node, volume or stack: {name}{did_you_mean(name, names)}")
 
 

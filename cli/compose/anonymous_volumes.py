@@ -41,10 +41,10 @@ async def name_anonymous_volumes(
             strict=True,
         )
     )
-    previous = {each.spec.name: each.spec for each in scope.services}
+    previous = {service.spec.name: service.spec for service in scope.services}
     services = tuple(
-        with_names(each, previous.get(each.name), declared.get(each.task.container.image, ()), renew=renew)
-        for each in specs.services
+        with_names(spec, previous.get(spec.name), declared.get(spec.task.container.image, ()), renew=renew)
+        for spec in specs.services
     )
     return replace(specs, services=services)
 
@@ -78,7 +78,7 @@ def with_names(
 
 def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str]) -> ServiceSpec:
     mounts = spec.task.container.mounts
-    used_targets = {posixpath.normpath(each.target) for each in mounts}
+    used_targets = {posixpath.normpath(mount.target) for mount in mounts}
     declared_mounts = (
         Mount(target=each) for each in sorted(declared) if posixpath.normpath(each) not in used_targets
     )
@@ -95,9 +95,9 @@ def _name_mounts(spec: ServiceSpec, known: Mapping[str, str], declared: Collecti
 
 async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:
     """Remove the anonymous volumes of removed services, given their `tasks`."""
-    slots = {(each.service_id, each.slot) for each in tasks}
-    slots |= {(each.id, slot) for each in services for slot in range(1, each.spec.mode.replicas + 1)}
-    by_id = {each.id: each.spec.task.container.mounts for each in services}
+    slots = {(task.service_id, task.slot) for task in tasks}
+    slots |= {(service.id, slot) for service in services for slot in range(1, service.spec.mode.replicas + 1)}
+    by_id = {service.id: service.spec.task.container.mounts for service in services}
     names = {
         mount.source.replace(_SLOT, str(slot))
         for id, slot in slots

@@ -86,7 +86,7 @@ class Foreground:
                 return self._code()
 
     def _services(self) -> list[Service]:
-        return [each for each in self._scope.services if each.id in self._ids]
+        return [service for service in self._scope.services if service.id in self._ids]
 
     def _interrupt(self) -> None:
         self._interrupts += 1
@@ -122,25 +122,25 @@ class Foreground:
         NotStarted."""
         services = self._services()
         selected = containers(services, self._scope.tasks)
-        for each in selected:
-            if each.task.id in self._codes or alive(each.task.status.state):
+        for container in selected:
+            if container.task.id in self._codes or alive(container.task.status.state):
                 continue
-            if stage(each.task) == "failed" and not each.restarts:
+            if stage(container.task) == "failed" and not container.restarts:
                 continue
-            self._codes[each.task.id] = exit_code(each.task)
-            if each.task.status.timestamp and each.task.status.timestamp < self._since:
+            self._codes[container.task.id] = exit_code(container.task)
+            if container.task.status.timestamp and container.task.status.timestamp < self._since:
                 continue
-            click.echo(f"{each.short} exited with code {exit_code(each.task)}")
-            if self._first_exited is None and not each.restarts and self._aborts_others(each):
-                self._first_exited = each
+            click.echo(f"{container.short} exited with code {exit_code(container.task)}")
+            if self._first_exited is None and not container.restarts and self._aborts_others(container):
+                self._first_exited = container
         found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
             raise NotStarted("\n".join(problems))
         return not found.waiting and all(each.over for each in selected)
 
-    def _aborts_others(self, each: Container) -> bool:
+    def _aborts_others(self, container: Container) -> bool:
         """Return whether this container's exit should stop the others."""
-        return self._abort == "exit" or (self._abort == "failure" and exit_code(each.task) != 0)
+        return self._abort == "exit" or (self._abort == "failure" and exit_code(container.task) != 0)
 
     async def _stop(self) -> None:
         """Stop all services, and kill them if Ctrl-C is pressed again."""
@@ -159,7 +159,7 @@ class Foreground:
 
     async def _kill(self) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)
-        living = [each for each in tasks if each.service_id in self._ids and alive(each.status.state)]
+        living = [task for task in tasks if task.service_id in self._ids and alive(task.status.state)]
         self._codes |= dict.fromkeys((each.id for each in living), 137)
         await signal_tasks(self._scope, living, "SIGKILL")
 
@@ -169,9 +169,9 @@ class Foreground:
         """
         if self._exit_code_from:
             selected = [
-                each
-                for each in containers(self._scope.services, self._scope.tasks)
-                if each.service == self._exit_code_from
+                container
+                for container in containers(self._scope.services, self._scope.tasks)
+                if container.service == self._exit_code_from
             ]
             codes = [self._codes[each.task.id] for each in selected if each.task.id in self._codes]
             if self._first_exited is not None and self._first_exited.service == self._exit_code_from:

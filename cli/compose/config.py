@@ -200,10 +200,12 @@ def _list_output(project: Project, kind: str) -> str:
     if kind == "environment":
         return "".join(f"{key}={value}\n" for key, value in sorted(project.environment.items()))
     if kind == "images":
-        found = [each.image or f"{project.name}-{name}" for name, each in sorted(project.services.items())]
+        found = [
+            service.image or f"{project.name}-{name}" for name, service in sorted(project.services.items())
+        ]
     elif kind == "profiles":
         all_services = [*project.services.values(), *project.disabled.values()]
-        found = sorted({name for each in all_services for name in each.profiles})
+        found = sorted({name for service in all_services for name in service.profiles})
     elif kind == "services":
         found = sorted(project.services)
     else:
@@ -229,8 +231,10 @@ def _variables(found: Sequence[Variable], format: str) -> str:
             return json.dumps(shown, indent=4, ensure_ascii=False) + "\n"
         return rendered(shown, format)
     lines = ["NAME\tREQUIRED\tDEFAULT VALUE\tALTERNATE VALUE"]
-    for each in found:
-        lines.append(f"{each.name}\t{str(each.required).lower()}\t{each.default}\t{each.alternate}")
+    for variable in found:
+        lines.append(
+            f"{variable.name}\t{str(variable.required).lower()}\t{variable.default}\t{variable.alternate}"
+        )
     return aligned(lines)
 
 

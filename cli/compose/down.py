@@ -53,7 +53,7 @@ async def down(
     chosen = scope.chosen(names, one_offs=True)
     orphans = [each for each in scope.orphans() if not is_one_off(each)]
     if orphans and not remove_orphans and not names:
-        found = ", ".join(sorted(each.spec.name for each in orphans))
+        found = ", ".join(sorted(orphan.spec.name for orphan in orphans))
         note(f"found orphan services ({found}) for this project: --remove-orphans removes them")
         chosen = [each for each in chosen if each not in orphans]
     images = {each.task.container.image for each in (service.spec for service in chosen)}
@@ -78,9 +78,9 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
     networks = await client.networks(scope.label)
     secrets, configs = await client.secrets(scope.label), await client.configs(scope.label)
     kinds: list[tuple[Kind, str, str]] = [
-        *(("network", each.id, each.spec.name) for each in networks),
-        *(("secret", each.id, each.spec.name) for each in secrets),
-        *(("config", each.id, each.spec.name) for each in configs),
+        *(("network", network.id, network.spec.name) for network in networks),
+        *(("secret", secret.id, secret.spec.name) for secret in secrets),
+        *(("config", config.id, config.spec.name) for config in configs),
     ]
     for kind, ref, name in kinds:
         if settings().dry_run:
@@ -100,8 +100,8 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
 
 def _mounted_as_external(scope: Scope) -> set[str]:
     """Return the volumes that the project's services mount without owning them."""
-    mounts = (mount for each in scope.services for mount in each.spec.task.container.mounts)
-    return {each.source for each in mounts if each.volume_labels.get(STACK_LABEL) != scope.name}
+    mounts = (mount for service in scope.services for mount in service.spec.task.container.mounts)
+    return {mount.source for mount in mounts if mount.volume_labels.get(STACK_LABEL) != scope.name}
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
@@ -111,19 +111,19 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
 
     declared: set[str] | None = None
     if (project := scope.project) is not None:
-        used = {mount.source for each in project.services.values() for mount in each.volumes}
-        declared = {each.name for key, each in project.volumes.items() if key in used}
-        external = {each.name for each in project.volumes.values() if each.external}
-    for each in await scope.client.volumes():
-        if each.spec.labels.get(STACK_LABEL) != scope.name:
+        used = {mount.source for service in project.services.values() for mount in service.volumes}
+        declared = {volume.name for key, volume in project.volumes.items() if key in used}
+        external = {volume.name for volume in project.volumes.values() if volume.external}
+    for volume in await scope.client.volumes():
+        if volume.spec.labels.get(STACK_LABEL) != scope.name:
             continue
-        if reason := kept_by_down(each, declared, external):
-            report_step("Volume", each.spec.name, f"Kept: {reason}")
+        if reason := kept_by_down(volume, declared, external):
+            report_step("Volume", volume.spec.name, f"Kept: {reason}")
             continue
-        report_step("Volume", each.spec.name, "Removing")
+        report_step("Volume", volume.spec.name, "Removing")
         if not settings().dry_run:
-            await remove_volume(scope.client, each)
-            report_step("Volume", each.spec.name, "Removed")
+            await remove_volume(scope.client, volume)
+            report_step("Volume", volume.spec.name, "Removed")
 
 
 async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
@@ -151,8 +151,8 @@ def _has_generated_name(scope: Scope, image: str) -> bool:
         return image.startswith(f"{scope.name}-")
     builds = build_all_services(specs_of(scope.project).builds)
     return any(
-        values.tagged(each.image) == image and not scope.project.services[each.service].image
-        for each in builds
+        values.tagged(build.image) == image and not scope.project.services[build.service].image
+        for build in builds
     )
 
 
@@ -185,14 +185,16 @@ async def unpause(scope: Scope, names: tuple[str, ...]) -> None:
 async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
     found = containers(scope.chosen(names), scope.tasks)
     verb = "Pausing" if paused else "Unpausing"
-    for each in found:
-        if not each.runs or each.task.status.paused == paused:
+    for container in found:
+        if not container.runs or container.task.status.paused == paused:
             continue
         if settings().dry_run:
-            report_step("Container", each.name, verb)
+            report_step("Container", container.name, verb)
             continue
-        await node_client.ask(scope.client, Pause(task=each.task.id, paused=paused), node=each.task.node_id)
-        report_step("Container", each.name, f"{verb.removesuffix('ing')}ed")
+        await node_client.ask(
+            scope.client, Pause(task=container.task.id, paused=paused), node=container.task.node_id
+        )
+        report_step("Container", container.name, f"{verb.removesuffix('ing')}ed")
 
 
 @click.command(cls=ComposeCommand)
@@ -205,12 +207,12 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. A container killed with SIGKILL is not restarted."""
     chosen = scope.chosen(names, one_offs=not names)
-    running = [each for each in containers(chosen, scope.tasks) if each.runs]
+    running = [container for container in containers(chosen, scope.tasks) if container.runs]
     if not running:
         warn("no container to kill")
     if settings().dry_run:
-        for each in running:
-            report_step("Container", each.name, "Killing")
+        for container in running:
+            report_step("Container", container.name, "Killing")
         return
     by_id = {each.id: each for each in chosen}
     if name.upper().removeprefix("SIG") in ("KILL", "9"):
@@ -219,9 +221,9 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
             if service.spec.task.restart.condition != "none" and service.spec.mode.kind == "replicated":
                 await scope.amend(service, local.stopped)
     reached = await signal_tasks(scope, [each.task for each in running], name)
-    for each in running:
-        if each.task.id in reached:
-            report_step("Container", each.name, "Killed")
+    for container in running:
+        if container.task.id in reached:
+            report_step("Container", container.name, "Killed")
     if remove_orphans:
         await discard(scope, [each for each in scope.orphans() if not is_one_off(each)])
 
@@ -239,9 +241,9 @@ async def remove(scope: Scope, force: bool, first: bool, volumes: bool, names: t
     chosen = scope.chosen(names, one_offs=True)
     if not first:
         alive = {
-            each.service_id
-            for each in scope.tasks
-            if each.status.state <= TaskState.RUNNING and each.desired_state <= TaskState.RUNNING
+            task.service_id
+            for task in scope.tasks
+            if task.status.state <= TaskState.RUNNING and task.desired_state <= TaskState.RUNNING
         }
         chosen = [each for each in chosen if each.id not in alive]
     if not chosen:

@@ -165,8 +165,8 @@ def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Probl
 
 def show_warnings(warnings: Sequence[Problem]) -> None:
     """Print each warning on its own line to standard error."""
-    for each in warnings:
-        warn(f"warning: {each}")
+    for warning in warnings:
+        warn(f"warning: {warning}")
 
 
 def rendered(model: object, format: str | None) -> str:

@@ -96,7 +96,7 @@ async def prepare(
     is missing and not pulled here, the agent reports the error when it tries to pull it."""
     found = {
         image: await image_id(scope, image)
-        for image in sorted({each.task.container.image for each in specs.services})
+        for image in sorted({spec.task.container.image for spec in specs.services})
     }
     wanted: list[Build] = []
     for each in build_all_services(specs.builds):
@@ -125,9 +125,9 @@ async def prepare(
 def _policy(specs: StackSpecs, image: str) -> str:
     return next(
         (
-            each.task.container.pull_policy
-            for each in specs.services
-            if values.tagged(each.task.container.image) == values.tagged(image)
+            spec.task.container.pull_policy
+            for spec in specs.services
+            if values.tagged(spec.task.container.image) == values.tagged(image)
         ),
         "",
     )
@@ -220,7 +220,7 @@ async def pull(
     """Pull service images."""
     specs = _selected(scope, names, include_deps)
     built = {values.tagged(each.image) for each in specs.builds}
-    for image in sorted({each.task.container.image for each in specs.services}):
+    for image in sorted({spec.task.container.image for spec in specs.services}):
         if image in built and (ignore_buildable or _is_default(specs, image)):
             continue
         if policy == "missing" and await image_id(scope, image):
@@ -284,17 +284,19 @@ async def _push(scope: Scope, image: str) -> None:
 async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]) -> None:
     """List images used by the created containers."""
     shown: list[Any] = []
-    for each in containers(scope.chosen(names), scope.tasks):
-        reference = each.task.spec.container.image
+    for container in containers(scope.chosen(names), scope.tasks):
+        reference = container.task.spec.container.image
         try:
-            found = await node_client.ask(scope.client, InspectImage(name=reference), node=each.task.node_id)
+            found = await node_client.ask(
+                scope.client, InspectImage(name=reference), node=container.task.node_id
+            )
         except NotFound:
             continue
         name, _, tag = reference.partition("@")[0].rpartition(":")
         identifier = str(found.get("Id", "")).removeprefix("sha256:")
         shown.append(
             row(
-                ContainerName=each.name,
+                ContainerName=container.name,
                 Repository=name,
                 Tag=tag,
                 Platform=f"{found.get('Os', 'linux')}/{found.get('Architecture', '')}",

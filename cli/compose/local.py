@@ -86,7 +86,7 @@ def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
 def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
     """Return the specs reduced to these services (short names). Dependencies on omitted services are dropped."""
     wanted = {f"{specs.stack}_{name}" for name in names}
-    kept = [each for each in specs.services if each.name in wanted]
+    kept = [spec for spec in specs.services if spec.name in wanted]
     services = tuple(
         replace(each, depends_on=tuple(d for d in each.depends_on if d.service in wanted)) for each in kept
     )
@@ -180,27 +180,27 @@ def _mode(spec: ServiceSpec) -> ServiceMode:
 
 def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
     """Return the specs with the replica counts from `--scale`. Raises NotFound."""
-    names = {each.name for each in specs.services}
+    names = {spec.name for spec in specs.services}
     for name in counts:
         if f"{specs.stack}_{name}" not in names:
             raise NotFound(f"no such service: {name}")
     services = tuple(
-        with_replicas(each, counts[short])
-        if (short := each.name.removeprefix(f"{specs.stack}_")) in counts
-        else each
-        for each in specs.services
+        with_replicas(spec, counts[short])
+        if (short := spec.name.removeprefix(f"{specs.stack}_")) in counts
+        else spec
+        for spec in specs.services
     )
     return replace(specs, services=services)
 
 
 def check_ports(specs: StackSpecs) -> None:
     """Raise Invalid if several containers of a service would need the same host port."""
-    for each in specs.services:
-        count = each.mode.replicas if each.mode.kind == "replicated" else 1
-        fixed = next((port for port in each.endpoint.ports if port.published_port), None)
+    for spec in specs.services:
+        count = spec.mode.replicas if spec.mode.kind == "replicated" else 1
+        fixed = next((port for port in spec.endpoint.ports if port.published_port), None)
         if count > 1 and fixed is not None:
             raise Invalid(
-                f"services.{each.name.removeprefix(f'{specs.stack}_')}: {count} containers cannot all bind "
+                f"services.{spec.name.removeprefix(f'{specs.stack}_')}: {count} containers cannot all bind "
                 f"host port {fixed.published_port}/{fixed.protocol}: publish only the container port, so "
                 "that each gets its own host port"
             )

@@ -133,13 +133,17 @@ async def logs(
     now = scope.app.now()
     tasks: tuple[str, ...] = ()
     if index:
-        tasks = tuple(each.task.id for each in containers(services, scope.tasks) if each.task.slot == index)
+        tasks = tuple(
+            container.task.id
+            for container in containers(services, scope.tasks)
+            if container.task.slot == index
+        )
         if not tasks:
             raise NotFound(
                 f"no such container: {names[0] if names else scope.name} has no container with index {index}"
             )
     request = LogsRequest(
-        services=() if tasks else tuple(each.id for each in services),
+        services=() if tasks else tuple(service.id for service in services),
         tasks=tasks,
         follow=follow,
         tail=plain.parse_tail(tail),

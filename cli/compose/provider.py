@@ -209,8 +209,8 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
         cast(Mapping[str, Any], each) for each in cast(list[Any], listed or []) if isinstance(each, dict)
     ]
     return Metadata(
-        frozenset(str(each.get("name", "")) for each in entries),
-        tuple(str(each["name"]) for each in entries if each.get("required") is True and "name" in each),
+        frozenset(str(entry.get("name", "")) for entry in entries),
+        tuple(str(entry["name"]) for entry in entries if entry.get("required") is True and "name" in entry),
     )
 
 

@@ -46,28 +46,28 @@ def ports(published: Sequence[PortConfig]) -> str:
     )
 
 
-def container_row(each: Container, now: float, full: bool) -> Struct:
+def container_row(container: Container, now: float, full: bool) -> Struct:
     """Build a row of `compose ps`."""
-    spec, status = each.task.spec.container, each.task.status
+    spec, status = container.task.spec.container, container.task.status
     command = shlex.join([*(spec.command or ()), *(spec.args or ())])
-    restarts = each.restarts
-    state = container_state.state(each.task, again=restarts)
-    labels = {**spec.labels, **each.task.service_labels}
+    restarts = container.restarts
+    state = container_state.state(container.task, again=restarts)
+    labels = {**spec.labels, **container.task.service_labels}
     return row(
         labels,
-        ID=human.short(status.container_id or each.task.id, full),
-        Name=each.name,
-        Names=each.name,
+        ID=human.short(status.container_id or container.task.id, full),
+        Name=container.name,
+        Names=container.name,
         Image=human.image(spec.image, full).removesuffix(":latest") if not full else spec.image,
         Command=f'"{command if full else human.ellipsis(command, task.COMMAND_WIDTH)}"',
-        Service=each.service,
+        Service=container.service,
         Project=labels.get(STACK_LABEL, ""),
-        CreatedAt=Time(rfc3339(each.task.meta.created_at)).shown(),
-        RunningFor=human.ago(each.task.meta.created_at, now),
-        Status=container_state.described(each.task, now, again=restarts),
+        CreatedAt=Time(rfc3339(container.task.meta.created_at)).shown(),
+        RunningFor=human.ago(container.task.meta.created_at, now),
+        Status=container_state.described(container.task, now, again=restarts),
         State=state,
         Health=status.health if state == "running" or status.health == "starting" else "",
-        ExitCode=exit_code(each.task) if state == "exited" else 0,
+        ExitCode=exit_code(container.task) if state == "exited" else 0,
         Ports=ports(status.ports) if state == "running" else "",
         Publishers=[
             {
@@ -116,10 +116,11 @@ async def ps(
             raise Invalid(f"invalid status {value!r}: use one of {', '.join(_STATUSES)}")
     services = scope.chosen(names, one_offs=True)
     if not orphans:
-        gone = {each.id for each in scope.orphans()}
-        services = [each for each in services if each.id not in gone]
+        gone = {orphan.id for orphan in scope.orphans()}
+        services = [service for service in services if service.id not in gone]
     shown = [
-        container_row(each, scope.app.now(), no_trunc or quiet) for each in containers(services, scope.tasks)
+        container_row(container, scope.app.now(), no_trunc or quiet)
+        for container in containers(services, scope.tasks)
     ]
     if wanted:
         shown = [each for each in shown if each["State"] in wanted]
@@ -156,11 +157,11 @@ async def list_projects(
     services = await client.services([("label", PROJECT_LABEL)])
     tasks = await client.tasks([("label", PROJECT_LABEL)])
     shown: list[Any] = []
-    for name in sorted({each.spec.labels[PROJECT_LABEL] for each in services}):
+    for name in sorted({service.spec.labels[PROJECT_LABEL] for service in services}):
         if parts and not any(part in name for part in parts):
             continue
-        members = [each for each in services if each.spec.labels[PROJECT_LABEL] == name]
-        states = [container_state.state(each.task) for each in containers(members, tasks)]
+        members = [service for service in services if service.spec.labels[PROJECT_LABEL] == name]
+        states = [container_state.state(container.task) for container in containers(members, tasks)]
         if not everything and not {"running", "paused"} & set(states):
             continue
         files = next(
@@ -181,9 +182,9 @@ async def top(scope: Scope, names: tuple[str, ...]) -> None:
     """Display the running processes."""
     from cli.commands.container import processes
 
-    for each in containers(scope.chosen(names, one_offs=True), scope.tasks):
-        if container_state.state(each.task) in ("running", "paused"):
-            click.echo(f"{each.name}\n{await processes(scope.client, each.task)}\n")
+    for container in containers(scope.chosen(names, one_offs=True), scope.tasks):
+        if container_state.state(container.task) in ("running", "paused"):
+            click.echo(f"{container.name}\n{await processes(scope.client, container.task)}\n")
 
 
 @click.command(cls=ComposeCommand)
@@ -263,23 +264,23 @@ def _is_selected(service: Service, project: str, names: Sequence[str]) -> bool:
     return service.spec.labels.get(STACK_LABEL) == project and (not names or short_name(service) in names)
 
 
-def _show_event(each: Container, action: str, timestamp: float, as_json: bool) -> None:
-    image = each.task.spec.container.image
+def _show_event(container: Container, action: str, timestamp: float, as_json: bool) -> None:
+    image = container.task.spec.container.image
     stamp = rfc3339_nanos(round(timestamp * 1_000_000_000))
-    identifier = each.task.status.container_id or each.task.id
-    attributes = {"image": image, "name": each.name}
+    identifier = container.task.status.container_id or container.task.id
+    attributes = {"image": image, "name": container.name}
     if as_json:
         value = {
             "action": action,
             "attributes": attributes,
             "id": identifier,
-            "service": each.service,
+            "service": container.service,
             "time": stamp,
             "type": "container",
         }
         click.echo(json.dumps(value, separators=(",", ":")))
         return
-    click.echo(f"{stamp} container {action} {identifier} (image={image}, name={each.name})")
+    click.echo(f"{stamp} container {action} {identifier} (image={image}, name={container.name})")
 
 
 @click.command(cls=ComposeCommand)
@@ -296,9 +297,9 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
         if mount.type == "volume"
     }
     shown = [
-        row(each.spec.labels, Driver=each.spec.driver.name, Name=each.spec.name)
-        for each in await scope.client.volumes()
-        if each.spec.name in used or (not names and each.spec.labels.get(STACK_LABEL) == scope.name)
+        row(volume.spec.labels, Driver=volume.spec.driver.name, Name=volume.spec.name)
+        for volume in await scope.client.volumes()
+        if volume.spec.name in used or (not names and volume.spec.labels.get(STACK_LABEL) == scope.name)
     ]
     click.echo(formatted(shown, VOLUMES, format, quiet), nl=False)
 

@@ -201,7 +201,7 @@ async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[
         quiet_pull=bool(options["quiet_pull"]),
     )
     all_specs = replace(
-        selected, services=tuple(each for each in specs.services if each.name == selected.services[0].name)
+        selected, services=tuple(spec for spec in specs.services if spec.name == selected.services[0].name)
     )
     return local.localized(all_specs, scope.loaded(), await scope.node(), images).services[0]
 
@@ -304,7 +304,7 @@ class _ProjectWatcher:
         await scope.refresh()
         if self._made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
             raise NotStarted("\n".join(problems))
-        return next((each.task for each in containers([self._made], scope.tasks)), None)
+        return next((container.task for container in containers([self._made], scope.tasks)), None)
 
     async def wait_for_change(self) -> None:
         await self._scope.wait_for_change()

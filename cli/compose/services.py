@@ -94,7 +94,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
         specs = replace(specs, services=tuple(_spec_for_create(scope, each) for each in specs.services))
     if options.no_recreate:
         specs = _without_changes(scope, specs)
-    previous = {each.id for each in scope.tasks}
+    previous = {task.id for task in scope.tasks}
     response = await scope.client.deploy(request(specs))
     wanted = {each.name: each for each in specs.services}
     for each in response.actions:
@@ -109,7 +109,7 @@ async def bring_up(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[
     if settings().dry_run:
         return []
     await scope.refresh()
-    selected = [each for each in scope.services if each.spec.name in wanted]
+    selected = [service for service in scope.services if service.spec.name in wanted]
     if not options.no_start:
         await _recreate(scope, selected, previous, options)
     return [each.id for each in selected]
@@ -139,9 +139,9 @@ def _report(action: DeployAction) -> None:
 
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
     """Print one line per container of a service, showing what will happen to it."""
-    previous = next((each for each in scope.services if each.spec.name == spec.name), None)
+    previous = next((service for service in scope.services if service.spec.name == spec.name), None)
     previous_containers = (
-        {each.name: each for each in service_containers(previous, scope.tasks)}
+        {container.name: container for container in service_containers(previous, scope.tasks)}
         if previous is not None
         else {}
     )
@@ -159,16 +159,16 @@ def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced
 
 def _spec_for_create(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
     """Return the spec as `create` deploys it: unchanged if the service is already running, and stopped otherwise."""
-    running = next((each for each in scope.services if each.spec.name == spec.name), None)
+    running = next((service for service in scope.services if service.spec.name == spec.name), None)
     return spec if running is not None and desired_count(running) else local.stopped(spec)
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
     """Keep the current spec of each existing service, except for its replica count and whether it is stopped."""
-    existing = {each.spec.name: each.spec for each in scope.services}
+    existing = {service.spec.name: service.spec for service in scope.services}
     services = tuple(
-        replace(existing[each.name], mode=each.mode, stopped=each.stopped) if each.name in existing else each
-        for each in specs.services
+        replace(existing[spec.name], mode=spec.mode, stopped=spec.stopped) if spec.name in existing else spec
+        for spec in specs.services
     )
     return replace(specs, services=services)
 
@@ -182,10 +182,10 @@ async def _orphans(scope: Scope, remove: bool) -> None:
         names = ", ".join(sorted(each.spec.name for each in found))
         note(f"found orphan services ({names}) for this project: use --remove-orphans to remove them")
         return
-    for each in found:
+    for orphan in found:
         if not settings().dry_run:
-            await scope.client.remove("service", each.id)
-        report_step("Service", short_name(each), "Removed")
+            await scope.client.remove("service", orphan.id)
+        report_step("Service", short_name(orphan), "Removed")
 
 
 async def _recreate(
@@ -196,14 +196,16 @@ async def _recreate(
     `previous` holds the task ids from before the deploy; a service that kept none of those tasks already has
     new containers.
     """
-    for each in services:
+    for service in services:
         kept = [
-            t for t in scope.tasks if t.service_id == each.id and t.id in previous and up_to_date(each, t)
+            t
+            for t in scope.tasks
+            if t.service_id == service.id and t.id in previous and up_to_date(service, t)
         ]
         if not kept:
             continue
-        if options.forces(each.spec.name, scope.name) or has_exited_container(each, scope.tasks):
-            await scope.amend(each, lambda spec: spec, force=True)
+        if options.forces(service.spec.name, scope.name) or has_exited_container(service, scope.tasks):
+            await scope.amend(service, lambda spec: spec, force=True)
     await scope.refresh()
 
 
@@ -218,21 +220,21 @@ def with_dependencies(scope: Scope, services: Sequence[Service]) -> list[Service
                 visit(dependency.service)
             found.append(service)
 
-    for each in reversed(services):
-        visit(each.spec.name)
+    for service in reversed(services):
+        visit(service.spec.name)
     return found
 
 
 async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]:
     """Start stopped services, and recreate the containers of services that have exited. Returns the service ids."""
     ids: list[str] = []
-    for each in services:
-        needs_start = each.spec.stopped or has_exited_container(each, scope.tasks)
+    for service in services:
+        needs_start = service.spec.stopped or has_exited_container(service, scope.tasks)
         if settings().dry_run:
-            report_step("Service", short_name(each), "Starting")
+            report_step("Service", short_name(service), "Starting")
             continue
-        await scope.amend(each, local.started, force=needs_start)
-        ids.append(each.id)
+        await scope.amend(service, local.started, force=needs_start)
+        ids.append(service.id)
     return ids
 
 
@@ -247,10 +249,12 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
             await wait_until_stopped(scope, [service.id], grace=grace, verb="Stopped", tasks=old)
         await wait_until_started(scope, [service.id])
         return
-    for each in running:
-        report_step("Container", each.name, "Restarting")
-        await node_client.ask(scope.client, Restart(task=each.task.id, timeout=grace), node=each.task.node_id)
-        report_step("Container", each.name, "Started")
+    for container in running:
+        report_step("Container", container.name, "Restarting")
+        await node_client.ask(
+            scope.client, Restart(task=container.task.id, timeout=grace), node=container.task.node_id
+        )
+        report_step("Container", container.name, "Started")
 
 
 async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
@@ -274,14 +278,16 @@ async def discard(
     """Remove services, dependents first, and wait until their containers are gone. Their anonymous volumes are deleted
     only with `volumes`."""
     ordered = list(reversed(with_dependencies(scope, services)))
-    ids = {each.id for each in services}
-    tasks = [each for each in scope.tasks if each.service_id in ids]
-    exited = [each.name for each in containers(services, tasks) if not alive(each.task.status.state)]
-    for each in [each for each in ordered if each in services]:
+    ids = {service.id for service in services}
+    tasks = [task for task in scope.tasks if task.service_id in ids]
+    exited = [
+        container.name for container in containers(services, tasks) if not alive(container.task.status.state)
+    ]
+    for service in [each for each in ordered if each in services]:
         if settings().dry_run:
-            report_step("Service", short_name(each), "Removing")
+            report_step("Service", short_name(service), "Removing")
             continue
-        await scope.client.remove("service", each.id)
+        await scope.client.remove("service", service.id)
     if services and not settings().dry_run:
         await wait_until_stopped(scope, ids, grace=timeout, verb="Removed")
         await wait_until_gone(scope.client, scope.name, services=ids)

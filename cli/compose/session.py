@@ -142,10 +142,10 @@ class Scope:
         from cli.compose.state import containers
         from pyswarm.status import container_state
 
-        found = [each.task for each in containers(self.chosen([name]), self.tasks)]
-        for each in found:
-            if container_state.state(each) == "running" and index in (0, each.slot):
-                return each
+        found = [container.task for container in containers(self.chosen([name]), self.tasks)]
+        for container in found:
+            if container_state.state(container) == "running" and index in (0, container.slot):
+                return container
         message = f'service "{name}" is not running'
         raise NotFound(message + (f" container #{index}" if index else ""))
 

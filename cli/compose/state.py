@@ -122,13 +122,19 @@ def slots(service: Service) -> int:
 
 def service_containers(service: Service, tasks: Sequence[Task]) -> list[Container]:
     """Return the service's containers, leaving out those beyond its current replica count."""
-    return [each for each in containers([service], tasks) if each.task.slot <= max(slots(service), 1)]
+    return [
+        container
+        for container in containers([service], tasks)
+        if container.task.slot <= max(slots(service), 1)
+    ]
 
 
 def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
     """Return whether a service that should be running has a container that exited and will not restart. `up` and
     `start` recreate such a service."""
-    return desired_count(service) > 0 and any(each.over for each in service_containers(service, tasks))
+    return desired_count(service) > 0 and any(
+        container.over for container in service_containers(service, tasks)
+    )
 
 
 def colour(index: int) -> str:

@@ -57,18 +57,18 @@ class CpuShares:
 
 
 def stats_row(
-    each: Container, use: ContainerStats | None, share: float, memory: int, full: bool, node: str = ""
+    container: Container, use: ContainerStats | None, share: float, memory: int, full: bool, node: str = ""
 ) -> Struct:
     """Build a table row, with dashes if there are no stats for the container. `memory` is the node's total memory."""
-    identity = human.short(each.task.status.container_id or each.task.id, full)
+    identity = human.short(container.task.status.container_id or container.task.id, full)
     if use is None:
         blank = dict.fromkeys(("CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"), "--")
-        return row(ID=identity, Container=identity, Name=each.name, Node=node, **blank)
+        return row(ID=identity, Container=identity, Name=container.name, Node=node, **blank)
     limit = use.memory_limit or memory
     return row(
         ID=identity,
         Container=identity,
-        Name=each.name,
+        Name=container.name,
         Node=node,
         CPUPerc=f"{share * 100:.2f}%",
         MemUsage=f"{human.binary_size(use.memory)} / {human.binary_size(limit)}",
@@ -93,7 +93,7 @@ async def stats(
 ) -> None:
     """Display live resource usage of containers until interrupted."""
     shares = CpuShares()
-    memory = {each.id: each.description.resources.memory for each in await scope.client.nodes()}
+    memory = {node.id: node.description.resources.memory for node in await scope.client.nodes()}
     while True:
         shown = await _rows(scope, names, shares, memory, everything, no_trunc)
         text = formatted(shown, LAYOUT, format)
@@ -113,13 +113,13 @@ async def _rows(
     full: bool,
 ) -> list[Any]:
     found = containers(scope.chosen(names, one_offs=True), scope.tasks)
-    usage = {each.task_id: each for each in await scope.client.stats([each.task.id for each in found])}
+    usage = {sample.task_id: sample for sample in await scope.client.stats([each.task.id for each in found])}
     shown: list[Any] = []
-    for each in found:
-        runs = container_state.state(each.task) == "running"
+    for container in found:
+        runs = container_state.state(container.task) == "running"
         if not runs and not include_stopped:
             continue
-        use = usage.get(each.task.id) if runs else None
-        share = shares.share(use, each.task.status.started_at) if use is not None else 0.0
-        shown.append(stats_row(each, use, share, memory.get(each.task.node_id, 0), full))
+        use = usage.get(container.task.id) if runs else None
+        share = shares.share(use, container.task.status.started_at) if use is not None else 0.0
+        shown.append(stats_row(container, use, share, memory.get(container.task.node_id, 0), full))
     return shown

@@ -225,11 +225,11 @@ async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tup
         chosen = [each for each in scope.chosen(()) if short_name(each) in dependents]
     chosen = [each for each in with_dependencies(scope, chosen) if each in chosen]
     if settings().dry_run:
-        for each in chosen:
-            report_step("Service", short_name(each), "Restarting")
+        for service in chosen:
+            report_step("Service", short_name(service), "Restarting")
         return
-    for each in chosen:
-        await restarted(scope, each, timeout)
+    for service in chosen:
+        await restarted(scope, service, timeout)
 
 
 @click.command(cls=ComposeCommand)
@@ -245,14 +245,14 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
     ids: list[str] = []
     before = task_ids_by_name(scope)
-    for each in chosen:
-        count = counts[short_name(each)]
+    for service in chosen:
+        count = counts[short_name(service)]
         for slot in range(1, count + 1):
-            name = container_name(each.spec, slot)
+            name = container_name(service.spec, slot)
             report_step("Container", name, "Running" if before.get(name) else "Creating")
         if not settings().dry_run:
-            await scope.amend(each, lambda spec, n=count: local.with_replicas(local.started(spec), n))
-            ids.append(each.id)
+            await scope.amend(service, lambda spec, n=count: local.with_replicas(local.started(spec), n))
+            ids.append(service.id)
     if not settings().dry_run:
         linked = [] if no_deps else [each for each in with_dependencies(scope, chosen) if each not in chosen]
         ids += await start_services(scope, linked)

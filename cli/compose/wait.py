@@ -68,53 +68,55 @@ def startup_status(
     keys: dict[str, object] = {}
     for service in services:
         own = [c for c in service_containers(service, tasks) if up_to_date(service, c.task)]
-        for each in own:
+        for container in own:
             completed = (
-                service.spec.name in completing and stage(each.task) == "exited" and not exit_code(each.task)
+                service.spec.name in completing
+                and stage(container.task) == "exited"
+                and not exit_code(container.task)
             )
-            problem = "" if completed else _problem(each, healthy)
+            problem = "" if completed else _problem(container, healthy)
             if problem:
                 failed.append(problem)
-            elif completed or stage(each.task) in (
+            elif completed or stage(container.task) in (
                 ("healthy",) if healthy else ("started", "healthy", "exited")
             ):
-                done.append(each)
+                done.append(container)
             else:
-                waiting.append(_pending_line(each, now))
+                waiting.append(_pending_line(container, now))
                 keys[waiting[-1]] = (
-                    each.name,
-                    each.task.status.state,
-                    change_key(pending_reason(each.task, now)),
+                    container.name,
+                    container.task.status.state,
+                    change_key(pending_reason(container.task, now)),
                 )
         waiting += [f"{service.spec.name}: no container yet"] * max(0, desired_count(service) - len(own))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
-            f"{each.name}: stopping"
-            for each in containers([service], leaving)
-            if alive(each.task.status.state)
+            f"{container.name}: stopping"
+            for container in containers([service], leaving)
+            if alive(container.task.status.state)
         ]
     return StartupStatus(tuple(done), tuple(waiting), tuple(failed), keys)
 
 
-def _problem(each: Container, healthy: bool) -> str:
+def _problem(container: Container, healthy: bool) -> str:
     """Return why this container can never become ready, or "" if it still can."""
-    if each.restarts:
+    if container.restarts:
         return ""
-    err = each.task.status.err
-    match stage(each.task):
+    err = container.task.status.err
+    match stage(container.task):
         case "failed":
-            return f"container {each.name}: {err or 'could not be started'}"
+            return f"container {container.name}: {err or 'could not be started'}"
         case "exited" if healthy:
-            return f"container {each.name} exited ({exit_code(each.task)})"
-        case "exited" if each.task.status.exit_code is None and err:
-            return f"container {each.name}: {err}"
+            return f"container {container.name} exited ({exit_code(container.task)})"
+        case "exited" if container.task.status.exit_code is None and err:
+            return f"container {container.name}: {err}"
         case _:
             return ""
 
 
-def _pending_line(each: Container, now: float) -> str:
-    reason = waits_for(each.task, now)
-    return f"{each.name}: {each.task.status.state.name.lower()}" + (f": {reason}" if reason else "")
+def _pending_line(container: Container, now: float) -> str:
+    reason = waits_for(container.task, now)
+    return f"{container.name}: {container.task.status.state.name.lower()}" + (f": {reason}" if reason else "")
 
 
 def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
@@ -127,30 +129,30 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
             target = by_name.get(dependency.service)
             if target is None or not dependency.required:
                 continue
-            for each in service_containers(target, tasks):
-                if not each.over or not up_to_date(target, each.task):
+            for container in service_containers(target, tasks):
+                if not container.over or not up_to_date(target, container.task):
                     continue
                 completed = dependency.condition == "service_completed_successfully"
-                if completed and exit_code(each.task) == 0:
+                if completed and exit_code(container.task) == 0:
                     continue
-                if dependency.condition == "service_started" and stage(each.task) == "exited":
+                if dependency.condition == "service_started" and stage(container.task) == "exited":
                     continue
-                outcome = f"exited ({exit_code(each.task)})"
+                outcome = f"exited ({exit_code(container.task)})"
                 if completed:
-                    outcome = f"didn't complete successfully: exit {exit_code(each.task)}"
-                elif each.task.status.health == "unhealthy":
+                    outcome = f"didn't complete successfully: exit {exit_code(container.task)}"
+                elif container.task.status.health == "unhealthy":
                     outcome = "is unhealthy"
-                found.append(f"dependency failed to start: container {each.name} {outcome}")
+                found.append(f"dependency failed to start: container {container.name} {outcome}")
     return list(dict.fromkeys(found))
 
 
 def _depended_on(services: Iterable[Service], condition: str) -> set[str]:
     """Return the names of the services that others depend on with this condition."""
     return {
-        each.service
+        dependency.service
         for service in services
-        for each in service.spec.depends_on
-        if each.required and each.condition == condition
+        for dependency in service.spec.depends_on
+        if dependency.required and dependency.condition == condition
     }
 
 
@@ -184,7 +186,7 @@ def unhealthy(
 
 def unhealthy_task_ids(tasks: Iterable[Task]) -> set[str]:
     """Return the ids of the tasks that are unhealthy, or were when they stopped."""
-    return {each.id for each in tasks if each.status.health == "unhealthy"}
+    return {task.id for task in tasks if task.status.health == "unhealthy"}
 
 
 def obstacles(
@@ -224,14 +226,14 @@ def task_ids_by_name(scope: Scope) -> dict[str, str]:
     return {each.name: each.task.id if alive(each.task.status.state) else "" for each in found}
 
 
-def _progress_steps(each: Container, before: Mapping[str, str] | None, healthy: bool) -> Sequence[str]:
+def _progress_steps(container: Container, before: Mapping[str, str] | None, healthy: bool) -> Sequence[str]:
     """Return the progress steps that Docker Compose prints for a container that is ready."""
-    steps = ["Exited" if stage(each.task) == "exited" else "Healthy"] if healthy else ["Started"]
-    if before is None or before.get(each.name) == "":
+    steps = ["Exited" if stage(container.task) == "exited" else "Healthy"] if healthy else ["Started"]
+    if before is None or before.get(container.name) == "":
         return steps
-    if each.name not in before:
+    if container.name not in before:
         return ["Created", *steps]
-    if before[each.name] != each.task.id:
+    if before[container.name] != container.task.id:
         return ["Recreated", *steps]
     return steps if healthy else ()
 
@@ -255,7 +257,7 @@ async def wait_until_started(
         async with asyncio.timeout(timeout):
             while True:
                 await scope.refresh()
-                own = [each for each in scope.services if each.id in ids]
+                own = [service for service in scope.services if service.id in ids]
                 found = startup_status(
                     own,
                     scope.tasks,
@@ -263,11 +265,11 @@ async def wait_until_started(
                     now=scope.app.now(),
                     completing=_depended_on(scope.services, "service_completed_successfully"),
                 )
-                for each in found.done:
-                    if each.name not in reported:
-                        reported.add(each.name)
-                        for step in _progress_steps(each, before, healthy):
-                            report_step("Container", each.name, step)
+                for container in found.done:
+                    if container.name not in reported:
+                        reported.add(container.name)
+                        for step in _progress_steps(container, before, healthy):
+                            report_step("Container", container.name, step)
                 if problems := obstacles(
                     found, scope.services, scope.tasks, already_unhealthy, ids if healthy else ()
                 ):
@@ -275,7 +277,7 @@ async def wait_until_started(
                 if not found.waiting:
                     return
                 reason = failure_heading(
-                    [each for each in scope.tasks if each.service_id in ids], scope.app.now()
+                    [task for task in scope.tasks if task.service_id in ids], scope.app.now()
                 )
                 if not reason:
                     moved = asyncio.get_running_loop().time()
@@ -305,11 +307,11 @@ async def wait_until_stopped(
     Containers still running after `grace` seconds are killed. Those on a node that is down are not waited for."""
     loop = asyncio.get_running_loop()
     kill_at = None if grace is None else loop.time() + grace
-    services = [each for each in scope.services if each.id in ids]
+    services = [service for service in scope.services if service.id in ids]
     names: dict[str, str] = {}
     all_tasks = await on_live_nodes(scope.client, scope.tasks)
     while True:
-        live = [each for each in _live_tasks(services, all_tasks) if tasks is None or each.task.id in tasks]
+        live = [task for task in _live_tasks(services, all_tasks) if tasks is None or task.task.id in tasks]
         left = {each.task.id for each in live}
         for task_id in sorted(set(names) - left, key=names.__getitem__):
             report_step("Container", names.pop(task_id), verb)

@@ -349,7 +349,7 @@ class Watcher:
 
     async def _rebuild(self, name: str) -> None:
         click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)
-        running = next((each.spec.mode.replicas for each in self._services(name)), 1)
+        running = next((service.spec.mode.replicas for service in self._services(name)), 1)
         up_options = UpOptions(
             build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",)
         )

@@ -150,12 +150,14 @@ class Cutover:
     def _request(self, stack: Stack) -> DeployRequest:
         specs = desired.specs_of(stack, self._record.engines[0].node_id)
         services = (
-            with_container(each, image=self._record.images.get(each.name, each.task.container.image))
-            for each in specs.services
+            with_container(spec, image=self._record.images.get(spec.name, spec.task.container.image))
+            for spec in specs.services
         )
         logged_in = (
-            replace(each, task=replace(each.task, registry_auth=registry_auth(each.task.container.image)))
-            for each in services
+            replace(
+                service, task=replace(service.task, registry_auth=registry_auth(service.task.container.image))
+            )
+            for service in services
         )
         return request_of(replace(specs, services=tuple(logged_in)), resolve_image="never")
 
@@ -186,7 +188,7 @@ class Cutover:
 
     async def _install_copies(self) -> None:
         """Turn the finished copies into pyswarm's volumes, each with the node of its data as its home node."""
-        known = {each.spec.name: each for each in await self._client.volumes()}
+        known = {volume.spec.name: volume for volume in await self._client.volumes()}
 
         async def install(volume: VolumeCopy) -> None:
             labels = {ANONYMOUS: ""} if volume.anonymous else dict(known[volume.name].spec.labels)
@@ -206,7 +208,7 @@ class Cutover:
         services = [
             each for stack in self._record.group for each in await self._client.services(_label(stack))
         ]
-        ids = [each.id for each in services if not each.spec.stopped]
+        ids = [service.id for service in services if not service.spec.stopped]
         watch = _FirstHealthy(self._clock)
         await converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
         before = await self._running_tasks()
@@ -360,9 +362,11 @@ class Cutover:
     async def _report_new_volumes(self) -> None:
         """Warn of volumes that have no counterpart in Docker, such as those that a later deploy has added."""
         tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
-        hosts = {each.node_id: each.name for each in self._record.engines}
+        hosts = {engine.node_id: engine.name for engine in self._record.engines}
         elsewhere = {
-            each.spec.name for each in await self._client.volumes() if each.spec.driver.options.get("device")
+            volume.spec.name
+            for volume in await self._client.volumes()
+            if volume.spec.driver.options.get("device")
         }
         written = {
             (name.replace(SLOT, str(task.slot)), hosts.get(task.node_id, task.node_id))
@@ -370,7 +374,7 @@ class Cutover:
             for mount in task.spec.container.mounts
             if not mount.read_only and (name := volume_name(task, mount)) and name not in elsewhere
         }
-        for name, host in sorted(written - {(each.name, each.node) for each in self._volumes}):
+        for name, host in sorted(written - {(volume.name, volume.node) for volume in self._volumes}):
             self._report(
                 f"warning: volume {name} on {host} did not come from Docker, so its data stays in pyswarm"
             )
@@ -410,7 +414,7 @@ class Cutover:
             with suppress(NotFound):
                 await self._client.remove_stack(name)
         for name, service_tasks in tasks.items():
-            await wait_until_gone(self._client, name, services={each.service_id for each in service_tasks})
+            await wait_until_gone(self._client, name, services={task.service_id for task in service_tasks})
             await node_client.removal(self._client, service_tasks)
 
     def _enter(self, phase: Phase) -> None:
@@ -426,7 +430,7 @@ def _plan_invariants(group: Group) -> object:
     return [
         (
             (stack.services, stack.volumes, stack.held, stack.blockers, stack.compose_file),
-            [(each["Id"], each["State"]["Running"]) for each in stack.containers],
+            [(container["Id"], container["State"]["Running"]) for container in stack.containers],
         )
         for stack in group
     ]

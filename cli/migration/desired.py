@@ -71,8 +71,8 @@ def configs(stack: Stack) -> list[ConfigSpec]:
 
 def with_swarm_labels(nodes: Sequence[Node], inventory: Inventory) -> list[Node]:
     """Return the nodes with the labels that their machines have in Swarm. A node's own labels take precedence."""
-    swarm_ids = {each.engine.node_id: each.engine.swarm_id for each in inventory.machines}
-    labels = {each["ID"]: each["Spec"].get("Labels") or {} for each in inventory.nodes}
+    swarm_ids = {machine.engine.node_id: machine.engine.swarm_id for machine in inventory.machines}
+    labels = {node["ID"]: node["Spec"].get("Labels") or {} for node in inventory.nodes}
     return [
         replace(
             node,
@@ -84,8 +84,8 @@ def with_swarm_labels(nodes: Sequence[Node], inventory: Inventory) -> list[Node]
 
 def homes(stack: Stack, service: ServiceSpec) -> set[str]:
     """Return the names of the nodes that have a service's volumes, and on which it must therefore run."""
-    mounted = {each.source for each in service.task.container.mounts}
-    found = {each.node for each in stack.volumes if each.name in mounted and not each.per_node}
+    mounted = {mount.source for mount in service.task.container.mounts}
+    found = {volume.node for volume in stack.volumes if volume.name in mounted and not volume.per_node}
     return found if service.mode.kind == "replicated" else set()
 
 

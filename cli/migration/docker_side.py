@@ -49,9 +49,9 @@ def parked(spec: Json) -> Json:
 
 def start_order(stack: Stack) -> list[list[Json]]:
     """Return a project's running containers in batches, each after those that it depends on."""
-    services = by_service([each for each in stack.containers if is_running(each)])
+    services = by_service([container for container in stack.containers if is_running(container)])
     order = graphlib.TopologicalSorter(
-        {name: dependencies(each[0]).keys() & services.keys() for name, each in services.items()}
+        {name: dependencies(service[0]).keys() & services.keys() for name, service in services.items()}
     )
     order.prepare()
     batches: list[list[Json]] = []
@@ -139,7 +139,9 @@ class DockerSide:
                     for name, condition in dependencies(each).items()
                     if "healthy" in condition
                 }
-                services_of = by_service([each for each in stack.containers if is_running(each)])
+                services_of = by_service(
+                    [container for container in stack.containers if is_running(container)]
+                )
                 with suppress(Unavailable):  # start them anyway; `wait_until_serving` reports it
                     await _poll_until_empty(
                         partial(self._not_healthy, [c for n in awaited for c in services_of.get(n, ())])
@@ -195,15 +197,21 @@ class DockerSide:
     async def _wait_until_stopped(self, services: Sequence[SwarmService]) -> None:
         """Wait until neither Swarm nor any machine has a running task of the services. The machines are asked too,
         because Swarm forgets a task that it has not seen running before its container has stopped."""
-        names = {each.id: each.spec["Name"] for each in services}
+        names = {service.id: service.spec["Name"] for service in services}
 
         async def running() -> list[str]:
-            found = {each.id for each in services if active_tasks(await self._tasks(each), each.id)}
+            found = {
+                service.id for service in services if active_tasks(await self._tasks(service), service.id)
+            }
             for engine in (each for each in self._record.engines if each.swarm_id and names and not found):
                 containers = await engine.call(
                     self._client, "GET", filtered("/containers/json", label=SERVICE_ID_LABEL)
                 )
-                found |= {each["Labels"][SERVICE_ID_LABEL] for each in containers if each["State"] in RUNNING}
+                found |= {
+                    container["Labels"][SERVICE_ID_LABEL]
+                    for container in containers
+                    if container["State"] in RUNNING
+                }
                 found &= names.keys()
             return sorted(names[each] for each in found)
 

@@ -81,7 +81,7 @@ class Inventory:
 
     def machine(self, swarm_id: str) -> Machine | None:
         """Return the machine of a Swarm node, or None if its Docker could not be read."""
-        return next((each for each in self.machines if each.engine.swarm_id == swarm_id), None)
+        return next((machine for machine in self.machines if machine.engine.swarm_id == swarm_id), None)
 
     def hostname(self, swarm_id: str) -> str:
         """Return a Swarm node's name in the plan: its host name in pyswarm, or else in Swarm."""
@@ -130,7 +130,7 @@ async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
         node_id=same_engine.node_id if same_engine else "",
         swarm_id=_swarm_id(info),
     )
-    found = [(local, info), *(each for each in engines if each[0] is not same_engine)]
+    found = [(local, info), *(engine for engine in engines if engine[0] is not same_engine)]
     names = [engine.name for engine, _ in found]
     if twice := sorted({name for name in names if names.count(name) > 1}):
         cause = unreachable.get(twice[0], "give each its own host name, and check --docker-socket")
@@ -195,10 +195,10 @@ async def _machine(client: Client | None, engine: Engine, info: Json) -> Machine
         engine=engine,
         info=info,
         containers=[
-            {**each, "Labels": each.get("Labels") or {}, "Mounts": each.get("Mounts") or []}
-            for each in containers
+            {**container, "Labels": container.get("Labels") or {}, "Mounts": container.get("Mounts") or []}
+            for container in containers
         ],
-        volumes={each["Name"]: each for each in volumes},
+        volumes={volume["Name"]: volume for volume in volumes},
     )
 
 
@@ -212,5 +212,5 @@ async def volume_sizes(client: Client | None, inventory: Inventory) -> dict[tupl
                 if (size := (volume.get("UsageData") or {}).get("Size", -1)) >= 0:
                     sizes[engine.name, volume["Name"]] = size
 
-    await asyncio.gather(*(measure(each.engine) for each in inventory.machines))
+    await asyncio.gather(*(measure(machine.engine) for machine in inventory.machines))
     return sizes

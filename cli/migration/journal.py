@@ -59,7 +59,7 @@ class Record:
     spares: tuple[Spare, ...] = ()
 
     def engine(self, name: str) -> Engine:
-        return next(each for each in self.engines if each.name == name)
+        return next(engine for engine in self.engines if engine.name == name)
 
 
 _FORMAT = TypeAdapter(Record)

@@ -24,7 +24,7 @@ def is_anonymous(volume: str) -> bool:
 
 def anonymous_mounts(container: Json) -> list[Json]:
     """Return a container's mounts of anonymous volumes, sorted by path."""
-    found = (each for each in container["Mounts"] if is_anonymous(each.get("Name", "")))
+    found = (mount for mount in container["Mounts"] if is_anonymous(mount.get("Name", "")))
     return sorted(found, key=lambda each: each["Destination"])
 
 

@@ -34,8 +34,8 @@ def plan(
     stacks = [each for each in _stacks(inventory, target, chosen) if each.name not in moved]
     graph: networkx.Graph[int | tuple[str, ...]] = networkx.Graph()
     for number, stack in enumerate(stacks):
-        shared = [("network", each["Name"]) for each in stack.networks]
-        shared += [("volume", each.name) for each in stack.volumes]
+        shared = [("network", network["Name"]) for network in stack.networks]
+        shared += [("volume", volume.name) for volume in stack.volumes]
         graph.add_edges_from((number, each) for each in [*shared, ("name", stack.name)])
     groups = [
         tuple(stacks[number] for number in sorted(each for each in component if isinstance(each, int)))
@@ -101,21 +101,21 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
             )
     for name, container in _other_containers(group, inventory):
         title = f"container {container['Names'][0].lstrip('/')} on {name}"
-        used = {each.get("Name") for each in container["Mounts"] if each["RW"]}
+        used = {mount.get("Name") for mount in container["Mounts"] if mount["RW"]}
         blockers += [
-            f"{title} is not being migrated, and writes to the volume {each.docker_name}: stop it"
-            for each in stack.volumes
-            if each.node == name and each.docker_name in used
+            f"{title} is not being migrated, and writes to the volume {volume.docker_name}: stop it"
+            for volume in stack.volumes
+            if volume.node == name and volume.docker_name in used
         ]
         attached = (container.get("NetworkSettings") or {}).get("Networks") or {}
         notes += [
-            f"{title} stays in Docker, and will no longer reach {stack.name} through the network {each['Name']}"
-            for each in stack.networks
-            if each["Name"] in attached and not is_on_lan(each)
+            f"{title} stays in Docker, and will no longer reach {stack.name} through the network {network['Name']}"
+            for network in stack.networks
+            if network["Name"] in attached and not is_on_lan(network)
         ]
     for machine in inventory.machines:
         options = machine.info.get("SecurityOptions") or ()
-        if machine.engine.name in {each.node for each in stack.volumes} and {
+        if machine.engine.name in {volume.node for volume in stack.volumes} and {
             "name=userns",
             "name=rootless",
         } & {*options}:
@@ -128,7 +128,10 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
         specs = desired.specs_of(stack, inventory.machines[0].engine.node_id)
     except Invalid as error:
         return replace(stack, blockers=(*blockers, *str(error).splitlines()), notes=tuple(notes))
-    notes += [f"{each.path}: {each.message}" if each.path else each.message for each in specs.warnings]
+    notes += [
+        f"{warning.path}: {warning.message}" if warning.path else warning.message
+        for warning in specs.warnings
+    ]
     blockers += _conflicts(stack, target)
     nodes = desired.with_swarm_labels(target.nodes, inventory)
     for service in specs.services if nodes and not blockers else ():
@@ -150,17 +153,20 @@ def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Targe
 
 def _other_containers(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
     """Yield the running containers that are not part of the group, each with the name of its machine."""
-    own = {each.id for stack in group for each in stack.services}
-    own |= {each["Id"] for stack in group for each in stack.containers}
+    own = {service.id for stack in group for service in stack.services}
+    own |= {container["Id"] for stack in group for container in stack.containers}
     for machine in inventory.machines:
-        for each in machine.containers:
-            if each["State"] in RUNNING and not own & {each["Id"], each["Labels"].get(SERVICE_ID_LABEL)}:
-                yield machine.engine.name, each
+        for container in machine.containers:
+            if container["State"] in RUNNING and not own & {
+                container["Id"],
+                container["Labels"].get(SERVICE_ID_LABEL),
+            }:
+                yield machine.engine.name, container
 
 
 def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
     """Yield a blocker for each stack, service or volume name that is already in use in pyswarm."""
-    volumes = {each.name for each in stack.volumes}
+    volumes = {volume.name for volume in stack.volumes}
     for service in (each.spec for each in target.services):
         if service.labels.get(STACK_LABEL) == stack.name:
             yield f"pyswarm already has a stack {stack.name}: remove it with `pyswarm stack rm {stack.name}`"
@@ -174,13 +180,13 @@ def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
 
 async def validated(client: Client, group: Group, inventory: Inventory) -> Group:
     """Add the reasons for which the managers would refuse a stack, such as a port that is already published."""
-    networks = {each.spec.name for each in await client.networks()}
+    networks = {network.spec.name for network in await client.networks()}
     checked: list[Stack] = []
     for stack in group:
         if not stack.blockers:
             specs = desired.specs_of(stack, inventory.machines[0].engine.node_id)
             missing = [each for each in desired.external_networks(stack, specs) if each.name not in networks]
-            secrets = {each.spec.name for each in await client.secrets()}
+            secrets = {secret.spec.name for secret in await client.secrets()}
             specs = replace(
                 specs,
                 networks=(*specs.networks, *missing),
@@ -204,7 +210,7 @@ def left_behind(inventory: Inventory, groups: Sequence[Group]) -> list[str]:
     local, found = inventory.machines[0], list[str]()
     if local.engine.swarm_id and not is_manager(local.info):
         found.append("Swarm's stacks: this machine is a Swarm worker; run `pyswarm migrate` on a manager")
-    in_projects = {each["Id"] for stack in stacks for each in stack.containers}
+    in_projects = {container["Id"] for stack in stacks for container in stack.containers}
     for machine in inventory.machines:
         running = [
             c for c in machine.containers if c["State"] in RUNNING and SERVICE_ID_LABEL not in c["Labels"]
@@ -218,13 +224,15 @@ def left_behind(inventory: Inventory, groups: Sequence[Group]) -> list[str]:
         if others := sorted(each["Names"][0].lstrip("/") for each in running if each not in elsewhere):
             found.append(f"standalone containers on {machine.engine.name}: {', '.join(others)}")
     stopped = _projects(inventory).keys() - {stack.name for stack in stacks}
-    containers = [each["Spec"]["TaskTemplate"].get("ContainerSpec") or {} for each in inventory.services]
+    containers = [
+        service["Spec"]["TaskTemplate"].get("ContainerSpec") or {} for service in inventory.services
+    ]
     used = {each["SecretID"] for spec in containers for each in spec.get("Secrets") or ()}
     used |= {each["ConfigID"] for spec in containers for each in spec.get("Configs") or ()}
     lists = {
         "stopped Compose projects": stopped,
         "jobs, which are not run again": [
-            each["Spec"]["Name"] for each in inventory.services if is_job(each, inventory.tasks)
+            service["Spec"]["Name"] for service in inventory.services if is_job(service, inventory.tasks)
         ],
         "unused secrets": [each["Spec"]["Name"] for each in inventory.secrets if each["ID"] not in used],
         "unused configs": [each["Spec"]["Name"] for each in inventory.configs if each["ID"] not in used],

@@ -124,4 +124,4 @@ class Preparation:
 
 
 def _hostname(nodes: Sequence[Node], id: str) -> str:
-    return next(each.description.hostname for each in nodes if each.id == id)
+    return next(node.description.hostname for node in nodes if node.id == id)

@@ -109,7 +109,7 @@ def generate(
     volumes: Mapping[str, Json],
 ) -> str:
     """Return the file's text. `services` has each service's containers, and `details` their images by id."""
-    owners = {each["Id"]: key for key, containers in services.items() for each in containers}
+    owners = {container["Id"]: key for key, containers in services.items() for container in containers}
     entries = {
         key: _service(name, key, containers[0], details.get(containers[0]["Image"], {}), owners, networks)
         for key, containers in services.items()
@@ -181,8 +181,8 @@ def _service(
             for binding in bindings or ()
         ],
         volumes=[
-            _mount(project, each, host)
-            for each in sorted(container["Mounts"], key=lambda each: each["Destination"])
+            _mount(project, mount, host)
+            for mount in sorted(container["Mounts"], key=lambda each: each["Destination"])
         ],
         tmpfs=[
             f"{path}:{options}" if options else path for path, options in (host.get("Tmpfs") or {}).items()
@@ -202,8 +202,8 @@ def _service(
         pid=_namespace_mode(host.get("PidMode") or "", owners),
         ipc=None if host.get("IpcMode") == "private" else _namespace_mode(host.get("IpcMode") or "", owners),
         devices=[
-            f"{each['PathOnHost']}:{each['PathInContainer']}:{each['CgroupPermissions']}"
-            for each in host.get("Devices") or ()
+            f"{device['PathOnHost']}:{device['PathInContainer']}:{device['CgroupPermissions']}"
+            for device in host.get("Devices") or ()
         ],
         ulimits=swarm_file.ulimits(host.get("Ulimits")),
         logging=present(

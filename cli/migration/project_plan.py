@@ -47,8 +47,8 @@ def is_running(container: Json) -> bool:
 def by_service(containers: Sequence[Json]) -> dict[str, list[Json]]:
     """Return each service's containers, the running ones first."""
     found: dict[str, list[Json]] = {}
-    for each in sorted(containers, key=lambda each: not is_running(each)):
-        found.setdefault(each["Config"]["Labels"][local.SERVICE_LABEL], []).append(each)
+    for container in sorted(containers, key=lambda each: not is_running(each)):
+        found.setdefault(container["Config"]["Labels"][local.SERVICE_LABEL], []).append(container)
     return dict(sorted(found.items()))
 
 
@@ -75,17 +75,17 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
         containers, key=lambda c: (int(c["Config"]["Labels"].get(NUMBER_LABEL, 0)), c["Name"])
     )
     services, host = by_service(containers), machine.engine.name
-    mounts = [mount for each in containers for mount in each["Mounts"]]
+    mounts = [mount for container in containers for mount in container["Mounts"]]
     with_name = sorted({m["Name"] for m in mounts if m["Type"] == "volume" and not is_anonymous(m["Name"])})
     volumes = {each: machine.volumes[each] for each in with_name}
-    attached = {network for each in containers for network in each["NetworkSettings"]["Networks"]}
+    attached = {network for container in containers for network in container["NetworkSettings"]["Networks"]}
     networks = {
-        each["Name"]: each
-        for each in sorted(inventory.networks, key=lambda each: each["Name"])
-        if each["Name"] in attached - {"host", "none", "bridge"}
+        network["Name"]: network
+        for network in sorted(inventory.networks, key=lambda each: each["Name"])
+        if network["Name"] in attached - {"host", "none", "bridge"}
     }
     plain = [each for each, found in volumes.items() if not (found.get("Options") or {}).get("device")]
-    running = [each for each in containers if is_running(each)]
+    running = [container for container in containers if is_running(container)]
     stack = Stack(
         name=name,
         kind="project",
@@ -117,7 +117,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
     bound = (m for m in mounts if m["Type"] == "bind" and not m["Destination"].startswith("/run/secrets/"))
     if binds := sorted({each["Source"] for each in bound} - set(docker_socket.PATHS)):
         notes.append(f"the project keeps using {', '.join(binds)} in place")
-    if any(each.get("Source") in docker_socket.PATHS for each in mounts):
+    if any(mount.get("Source") in docker_socket.PATHS for mount in mounts):
         notes.append("the project gets pyswarm's Engine API instead of Docker's socket")
     if reason := _why_not_own_files(stack, inventory.details):
         text = project_file.generate(name, services, inventory.details, networks, volumes)
@@ -131,7 +131,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
 
 def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
     """Return the seconds until all services have had their first health check. Along `depends_on`, they add up."""
-    needs = {name: project_file.dependencies(each[0]) for name, each in services.items()}
+    needs = {name: project_file.dependencies(service[0]) for name, service in services.items()}
     started: dict[str, float] = {}
     healthy: dict[str, float] = {}
     for name in graphlib.TopologicalSorter(needs).static_order():
@@ -149,7 +149,9 @@ def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
 
 def _blockers(running: Sequence[Json], volumes: Mapping[str, Json]) -> tuple[str, ...]:
     plugins = (
-        needs_plugin(name, each["Driver"]) for name, each in volumes.items() if each["Driver"] != "local"
+        needs_plugin(name, volume["Driver"])
+        for name, volume in volumes.items()
+        if volume["Driver"] != "local"
     )
     failing = (
         f"container {each['Name'][1:]} is unhealthy or restarting in Docker: fix it, or stop it"
@@ -176,7 +178,7 @@ def _address(host_ip: str) -> str:
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
     """Return the name template of a service's anonymous volumes by path, as `pyswarm compose` names them."""
-    return {each["Destination"]: f"{each['Name'][:25]}-{SLOT}" for each in anonymous_mounts(containers[0])}
+    return {mount["Destination"]: f"{mount['Name'][:25]}-{SLOT}" for mount in anonymous_mounts(containers[0])}
 
 
 def _anonymous_copies(containers: Sequence[Json], host: str) -> list[VolumeCopy]:
@@ -226,7 +228,7 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
     if missing := [each for each in files if not Path(each).is_absolute() or not Path(each).is_file()]:
         return f"{missing[0]} does not exist"
     try:
-        specs = {each.name: each for each in _load(stack)[1].services}
+        specs = {service.name: service for service in _load(stack)[1].services}
     except ComposeErrors as errors:
         return f"its own files cannot be loaded ({str(errors).splitlines()[0]})"
     for key, containers in by_service(stack.containers).items():
@@ -262,14 +264,14 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
         if config["Labels"].get(name) != value and not name.startswith(_OWN_LABELS)
     ]
     mounted = {
-        (each["Destination"], each.get("Name") or each["Source"])
-        for each in container["Mounts"]
-        if each["Type"] in ("volume", "bind") and not is_anonymous(each.get("Name", ""))
+        (mount["Destination"], mount.get("Name") or mount["Source"])
+        for mount in container["Mounts"]
+        if mount["Type"] in ("volume", "bind") and not is_anonymous(mount.get("Name", ""))
     }
     declared = {
-        (posixpath.normpath(each.target), posixpath.normpath(each.source))
-        for each in wanted.mounts
-        if each.type in ("volume", "bind") and each.source
+        (posixpath.normpath(mount.target), posixpath.normpath(mount.source))
+        for mount in wanted.mounts
+        if mount.type in ("volume", "bind") and mount.source
     }
     files = {posixpath.join("/run/secrets", each.target) for each in wanted.secrets}
     files |= {posixpath.join("/", each.target) for each in wanted.configs}
@@ -293,12 +295,13 @@ def specs_of(stack: Stack, node_id: str) -> StackSpecs:
     Raises ComposeErrors."""
     project, specs = _load(stack)
     containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
-    running = {name for name, each in containers.items() if is_running(each[0])}
+    running = {name for name, container in containers.items() if is_running(container[0])}
     services = local.localized(specs, project, node_id).services
-    services = (_as_running(each, containers[each.name], running) for each in services)
-    lans = {each["Name"] for each in stack.networks if is_on_lan(each)}
+    services = (_as_running(service, containers[service.name], running) for service in services)
+    lans = {network["Name"] for network in stack.networks if is_on_lan(network)}
     return replace(
-        specs, services=tuple(_with_lan_addresses(each, containers[each.name], lans) for each in services)
+        specs,
+        services=tuple(_with_lan_addresses(service, containers[service.name], lans) for service in services),
     )
 
 
@@ -309,10 +312,10 @@ def _with_lan_addresses(spec: ServiceSpec, containers: Sequence[Json], lans: set
     endpoints = containers[0]["NetworkSettings"]["Networks"]
     addresses = {name: each.get("IPAddress") for name, each in endpoints.items() if name in lans}
     networks = (
-        replace(each, addresses=(address,))
-        if not each.addresses and (address := addresses.get(each.target))
-        else each
-        for each in spec.task.networks
+        replace(attachment, addresses=(address,))
+        if not attachment.addresses and (address := addresses.get(attachment.target))
+        else attachment
+        for attachment in spec.task.networks
     )
     return replace(spec, task=replace(spec.task, networks=tuple(networks)))
 
@@ -322,7 +325,7 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
     services, such as a schema migration, are dropped, because those are not run again."""
     sources = _anonymous_sources(containers)
     mounts = spec.task.container.mounts
-    declared = {posixpath.normpath(each.target) for each in mounts}
+    declared = {posixpath.normpath(mount.target) for mount in mounts}
 
     def with_name(mount: Mount) -> Mount:
         source = sources.get(posixpath.normpath(mount.target))
@@ -337,7 +340,7 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
         with_container(spec, mounts=tuple(map(with_name, (*mounts, *of_image)))),
         mode=replace(spec.mode, replicas=count or len(containers)),
         stopped=not count,
-        depends_on=tuple(each for each in spec.depends_on if each.service in running),
+        depends_on=tuple(dependency for dependency in spec.depends_on if dependency.service in running),
         endpoint=replace(
             spec.endpoint, ports=_with_assigned_ports(ports, containers[0]) if count == 1 else ports
         ),
@@ -346,11 +349,11 @@ def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]
 
 def _with_assigned_ports(ports: Sequence[PortConfig], container: Json) -> tuple[PortConfig, ...]:
     """Keep the port numbers that Docker chose."""
-    fixed = {each.published_port for each in ports}
+    fixed = {port.published_port for port in ports}
     chosen = {target: port for _, port, target in _bound(container) if port not in fixed}
     return tuple(
         replace(
-            each, published_port=each.published_port or chosen.pop(f"{each.target_port}/{each.protocol}", 0)
+            port, published_port=port.published_port or chosen.pop(f"{port.target_port}/{port.protocol}", 0)
         )
-        for each in ports
+        for port in ports
     )

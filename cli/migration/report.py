@@ -20,25 +20,25 @@ FREE_PORTS = "--listen-addr 0.0.0.0:2387 --data-path-port 4790"
 def stack_lines(stack: Stack, group: Group, sizes: Mapping[tuple[str, str], int], file: str) -> list[str]:
     """Describe one stack. `file` is where its generated Compose file was written."""
     volumes = [
-        f"{each.name} on {each.node}, "
+        f"{volume.name} on {volume.node}, "
         + (
             human.decimal_size(size)
-            if (size := sizes.get((each.node, each.docker_name))) is not None
+            if (size := sizes.get((volume.node, volume.docker_name))) is not None
             else "size unknown"
         )
-        + (f" (Docker's {each.docker_name[:12]})" if is_anonymous(each.docker_name) else "")
-        for each in stack.volumes
+        + (f" (Docker's {volume.docker_name[:12]})" if is_anonymous(volume.docker_name) else "")
+        for volume in stack.volumes
     ]
     images = [
-        f"{each.name}: "
-        + ("pulled by digest" if each.digest else "copied from Docker" if each.id else "pulled by tag")
-        for each in stack.images.values()
+        f"{image.name}: "
+        + ("pulled by digest" if image.digest else "copied from Docker" if image.id else "pulled by tag")
+        for image in stack.images.values()
     ]
     rows = {
         "File": [file] if stack.compose_file else files_of(stack),
         "Moves with": [", ".join(each.name for each in group if each is not stack)],
         "Services": [", ".join(_services(stack))],
-        "Networks": [", ".join(each["Name"] for each in stack.networks)],
+        "Networks": [", ".join(network["Name"] for network in stack.networks)],
         "Volumes": volumes,
         "Secrets": [f"{each.name}: read from a task on {each.node}" for each in stack.secrets],
         "Configs": [", ".join(each["Name"] for each in stack.configs)],
@@ -58,10 +58,10 @@ def stack_lines(stack: Stack, group: Group, sizes: Mapping[tuple[str, str], int]
 
 def _services(stack: Stack) -> list[str]:
     counts: dict[str, object] = {
-        each.name.removeprefix(f"{stack.name}_"): each.spec["Mode"]
+        service.name.removeprefix(f"{stack.name}_"): service.spec["Mode"]
         .get("Replicated", {})
         .get("Replicas", "global")
-        for each in stack.services
+        for service in stack.services
     }
     counts |= {name: sum(map(is_running, each)) for name, each in by_service(stack.containers).items()}
     return [f"{name} ({count})" for name, count in counts.items()]

@@ -121,7 +121,7 @@ class Session:
         async def plan_again() -> Sequence[Group]:
             return (await self._plan(client))[1]
 
-        engines = tuple(each.engine for each in inventory.machines)
+        engines = tuple(machine.engine for machine in inventory.machines)
         record = Record(group=group, engines=engines, phase=Phase.STOPPING)
         await self._cutover(client, record).migrate(inventory, plan_again, self.timeout)
 
@@ -137,7 +137,9 @@ class Session:
         """Print the plan of the selected groups, and return them."""
         inventory, all_groups = await self._plan(client)
         known = [
-            s.name for group in (*all_groups, *(each.group for each in self.journal.records())) for s in group
+            s.name
+            for group in (*all_groups, *(record.group for record in self.journal.records()))
+            for s in group
         ]
         if unknown := [each for each in self.stacks if each not in known]:
             raise NotFound(f"Docker runs no stack or project {unknown[0]}{did_you_mean(unknown[0], known)}")
@@ -151,7 +153,7 @@ class Session:
         for group in groups:
             for stack in group:
                 click.echo("\n".join(report.stack_lines(stack, group, sizes, self._write(stack))))
-        moved = [each.group for each in self.journal.records()]
+        moved = [record.group for record in self.journal.records()]
         for line in report.left_behind_lines(planner.left_behind(inventory, [*all_groups, *moved])):
             click.echo(line)
         return inventory, groups

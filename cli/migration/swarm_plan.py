@@ -42,7 +42,7 @@ def is_job(service: Json, tasks: Sequence[Json]) -> bool:
     if not {"Replicated", "Global"} & set(spec["Mode"]):
         return True
     runs_once = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") in ("none", "on-failure")
-    service_tasks = [each for each in tasks if each.get("ServiceID") == service["ID"]]
+    service_tasks = [task for task in tasks if task.get("ServiceID") == service["ID"]]
     last = max(service_tasks, key=lambda each: each["CreatedAt"], default=None)
     return (
         runs_once
@@ -54,7 +54,7 @@ def is_job(service: Json, tasks: Sequence[Json]) -> bool:
 
 def active_tasks(tasks: Sequence[Json], service_id: str) -> list[Json]:
     """Return the service's tasks that have, or may have, a running container."""
-    service_tasks = (each for each in tasks if each.get("ServiceID") == service_id and each.get("NodeID"))
+    service_tasks = (task for task in tasks if task.get("ServiceID") == service_id and task.get("NodeID"))
     return sorted(
         (t for t in service_tasks if t["Status"]["State"] in _ACTIVE),
         key=lambda t: (t.get("Slot", 0), t["ID"]),
@@ -116,7 +116,9 @@ class _Planner:
             notes=tuple(dict.fromkeys(self._notes)),
             blockers=tuple(dict.fromkeys(self._blockers)),
             health_delay=self._health_delay,
-            stop_grace=max((each.get("StopGracePeriod", 1e10) / 1e9 for each in containers), default=0.0),
+            stop_grace=max(
+                (container.get("StopGracePeriod", 1e10) / 1e9 for container in containers), default=0.0
+            ),
         )
 
     def _key(self, section: str, name: str, entry: Entry) -> str:
@@ -196,7 +198,7 @@ class _Planner:
             )
             if machine is not None:
                 containers = (c for c in machine.containers if c["Labels"].get(TASK_LABEL) == task["ID"])
-                found += [(machine, each) for each in containers if each["State"] != "created"]
+                found += [(machine, container) for container in containers if container["State"] != "created"]
             elif state != "ready":
                 self._blockers.append(
                     f"Swarm node {host} is down and may still run {service['Spec']['Name']}: start it, or remove "
@@ -228,13 +230,13 @@ class _Planner:
         nodes = data_nodes | ({machine.engine.name for machine, _ in containers} if binds else set())
         added: list[str] = []
         if nodes and "Replicated" in spec["Mode"]:
-            in_swarm = {self._inventory.hostname(each["ID"]): each["ID"] for each in self._inventory.nodes}
+            in_swarm = {self._inventory.hostname(node["ID"]): node["ID"] for node in self._inventory.nodes}
             if pins := [
                 each for each in _constraints_for_nodes("node.id", nodes, in_swarm) if each not in own
             ]:
                 spec["TaskTemplate"]["Placement"] = {**placement, "Constraints": [*own, *pins]}
             if binds or len(nodes) > 1:
-                hosts = {*in_swarm, *(each.description.hostname for each in self._target.nodes)}
+                hosts = {*in_swarm, *(node.description.hostname for node in self._target.nodes)}
                 added = _constraints_for_nodes("node.hostname", nodes, {host: host for host in sorted(hosts)})
         if binds:
             pinned = ", and is constrained to the nodes where it runs now" if added else ""
@@ -291,10 +293,12 @@ class _Planner:
         return present(networks=swarm_file.attachments(attached))
 
     def _uses_host_network(self, spec: Json) -> bool:
-        (id,) = (each["ID"] for each in self._inventory.services if each["Spec"]["Name"] == spec["Name"])
-        tasks = (each for each in self._inventory.tasks if each.get("ServiceID") == id)
+        (id,) = (
+            service["ID"] for service in self._inventory.services if service["Spec"]["Name"] == spec["Name"]
+        )
+        tasks = (task for task in self._inventory.tasks if task.get("ServiceID") == id)
         attachments = (each for task in tasks for each in task.get("NetworksAttachments") or ())
-        return any(each["Network"]["Spec"]["Name"] == "host" for each in attachments)
+        return any(attachment["Network"]["Spec"]["Name"] == "host" for attachment in attachments)
 
     # ---------------------------------------------------------------------------------- volumes
 
@@ -332,7 +336,7 @@ class _Planner:
                 )
                 for found in sorted(machine.containers, key=lambda each: each["Id"])
                 if found["Labels"].get(SERVICE_ID_LABEL) == service["ID"]
-                and (volumes := tuple(each["Name"] for each in anonymous_mounts(found)))
+                and (volumes := tuple(mount["Name"] for mount in anonymous_mounts(found)))
             ]
 
     def _name_for(self, key: str, path: str) -> str:
@@ -344,10 +348,10 @@ class _Planner:
         """If the service has only one container, mount its anonymous volumes by name in the spec `container`, and
         return their new names."""
         mounts, named = list(container.get("Mounts") or ()), dict[str, str]()
-        declared = {each.get("Source") for each in mounts}
+        declared = {mount.get("Source") for mount in mounts}
         single = len(containers) == 1 and service["Spec"]["Mode"].get("Replicated", {}).get("Replicas") == 1
         for _, found in containers:
-            own = [each for each in anonymous_mounts(found) if each["Name"] not in declared]
+            own = [mount for mount in anonymous_mounts(found) if mount["Name"] not in declared]
             for volume in own:
                 path, where = volume["Destination"], f"the anonymous volume of {service['Spec']['Name']}"
                 if not single:
@@ -402,7 +406,11 @@ class _Planner:
 
     def _machines_with_volume(self, volume: str) -> list[Machine]:
         """Return the Swarm machines that have a volume of this name."""
-        return [each for each in self._inventory.machines if each.engine.swarm_id and volume in each.volumes]
+        return [
+            machine
+            for machine in self._inventory.machines
+            if machine.engine.swarm_id and volume in machine.volumes
+        ]
 
     def _machines_with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
         """Return the machines whose data of a volume is copied: those on which a running task has it mounted."""
@@ -496,10 +504,10 @@ class _Planner:
 def _task_mounts(machine: Machine, volume: str) -> bool:
     """Return whether a running Swarm task on the machine has the volume mounted."""
     return any(
-        each["State"] not in ("created", "exited", "dead")
-        and SERVICE_ID_LABEL in each["Labels"]
-        and any(mount.get("Name") == volume for mount in each["Mounts"])
-        for each in machine.containers
+        container["State"] not in ("created", "exited", "dead")
+        and SERVICE_ID_LABEL in container["Labels"]
+        and any(mount.get("Name") == volume for mount in container["Mounts"])
+        for container in machine.containers
     )
 
 

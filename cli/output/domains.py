@@ -51,13 +51,15 @@ async def show_addresses(
     if not names:
         return
     found = await wait_until_settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
-    for each in found:
-        if described.needs_attention(each) or (wait and each.state == "pending"):
-            explain(each)
+    for domain in found:
+        if described.needs_attention(domain) or (wait and domain.state == "pending"):
+            explain(domain)
     if any(each.tls == "cluster" for each in found):
         warn(
             "Domains that are not public get their certificate from the cluster's own CA. "
             "To trust it, get its root certificate with `pyswarm domain ca`."
         )
-    for each in found:
-        write(f"{each.service} {'is' if each.state in ('ready', 'warning') else 'will be'} at {each.url}")
+    for domain in found:
+        write(
+            f"{domain.service} {'is' if domain.state in ('ready', 'warning') else 'will be'} at {domain.url}"
+        )

@@ -95,7 +95,7 @@ def _placement(spec: ServiceSpec) -> list[str]:
     if placement.constraints:
         lines.append(f" Constraints:\t[{' '.join(placement.constraints)}]")
     if placement.preferences:
-        shown = ", ".join(f"spread={each.spread_descriptor}" for each in placement.preferences)
+        shown = ", ".join(f"spread={preference.spread_descriptor}" for preference in placement.preferences)
         lines.append(f" Preferences:   [{shown}]")
     if placement.max_replicas:
         lines.append(f" Max Replicas Per Node:   {placement.max_replicas}")

@@ -55,15 +55,17 @@ class _Lines(_View):
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         del waiting
-        for each in found:
-            text = f"{each.name}: {each.running}/{each.desired} {each.verb}"
-            reasons = "; ".join(reason_of(lag) for lag in each.lagging[:MOST_REASONS])
-            reasons = each.phase or reasons
+        for progress in found:
+            text = f"{progress.name}: {progress.running}/{progress.desired} {progress.verb}"
+            reasons = "; ".join(reason_of(lag) for lag in progress.lagging[:MOST_REASONS])
+            reasons = progress.phase or reasons
             text += f" ({reasons})" if reasons else ""
-            lagging = [(lag.name, lag.state, change_key(lag.cause)) for lag in each.lagging[:MOST_REASONS]]
-            key = (each.running, each.desired, each.verb, lagging, each.phase)
-            if self._printed.get(each.name) != key:
-                self._printed[each.name] = key
+            lagging = [
+                (lag.name, lag.state, change_key(lag.cause)) for lag in progress.lagging[:MOST_REASONS]
+            ]
+            key = (progress.running, progress.desired, progress.verb, lagging, progress.phase)
+            if self._printed.get(progress.name) != key:
+                self._printed[progress.name] = key
                 print(text, file=self._out, flush=True)
 
     def finish(self, found: Sequence[Progress]) -> None:
@@ -122,12 +124,18 @@ def block(found: Sequence[Progress], waiting: float, width: int, height: int) ->
     name = max((len(each.name) for each in found), default=0)
     lines: list[str] = []
     spare = height - len(found)
-    for each in found:
-        count = f"{each.running}/{each.desired}"
+    for progress in found:
+        count = f"{progress.running}/{progress.desired}"
         lines.append(
-            f"{each.name.ljust(name)}  {bar(each.running, each.desired)} {count} {each.verb}"[:width]
+            f"{progress.name.ljust(name)}  {bar(progress.running, progress.desired)} {count} {progress.verb}"[
+                :width
+            ]
         )
-        reasons = [each.phase] if each.phase else [reason_of(lag) for lag in each.lagging[:MOST_REASONS]]
+        reasons = (
+            [progress.phase]
+            if progress.phase
+            else [reason_of(lag) for lag in progress.lagging[:MOST_REASONS]]
+        )
         reasons = reasons[: max(0, spare)]
         spare -= len(reasons)
         lines += [f"{' ' * name}    {text}"[:width] for text in reasons]

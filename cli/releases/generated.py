@@ -118,12 +118,12 @@ class _Writer:
             secrets=[self._file("secrets", each, self._content.secrets) for each in container.secrets],
             configs=[self._file("configs", each, self._content.configs) for each in container.configs],
             depends_on={
-                self._key(each.service): {
-                    "condition": each.condition,
-                    "restart": each.restart,
-                    "required": each.required,
+                self._key(dependency.service): {
+                    "condition": dependency.condition,
+                    "restart": dependency.restart,
+                    "required": dependency.required,
                 }
-                for each in spec.depends_on
+                for dependency in spec.depends_on
             },
             **{"x-pyswarm": extension},
         )

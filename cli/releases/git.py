@@ -88,7 +88,7 @@ def _variables(env_files: Sequence[str]) -> dict[str, str]:
 
 
 async def _source(client: Client, name: str) -> GitSource | None:
-    return next((each for each in await client.git_sources() if each.id == name), None)
+    return next((source for source in await client.git_sources() if source.id == name), None)
 
 
 async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
@@ -177,19 +177,19 @@ async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool)
     full = no_trunc or format in ("json", "yaml")
     shown = [
         row(
-            Stack=each.id,
-            Repository=each.settings.url,
-            Ref=each.settings.ref or "HEAD",
-            Path=each.settings.path,
-            Poll=f"{each.settings.poll:g}s",
-            Author=each.author,
-            State=f"{state_of(each)} {each.preparing[:7]}".strip(),
-            Commit=each.commit if full else each.commit[:7],
-            Revision=str(each.revision or ""),
+            Stack=source.id,
+            Repository=source.settings.url,
+            Ref=source.settings.ref or "HEAD",
+            Path=source.settings.path,
+            Poll=f"{source.settings.poll:g}s",
+            Author=source.author,
+            State=f"{state_of(source)} {source.preparing[:7]}".strip(),
+            Commit=source.commit if full else source.commit[:7],
+            Revision=str(source.revision or ""),
             Error=error if full else human.ellipsis(" ".join(error.split()), 60),
         )
-        for each in await client.git_sources()
-        for error in [each.trouble or each.failure]
+        for source in await client.git_sources()
+        for error in [source.trouble or source.failure]
     ]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
 

@@ -83,7 +83,7 @@ async def _outcome(client: Client, revision: StackRevision, options: Mapping[str
 
 async def _converge(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> None:
     services = await client.services([("label", f"{STACK_LABEL}={revision.stack}")])
-    if ids := [each.id for each in services if each.spec.name in revision.services]:
+    if ids := [service.id for service in services if service.spec.name in revision.services]:
         await converge(client, ids, options)
 
 

@@ -73,9 +73,9 @@ def given_flags(*, without: Collection[str]) -> list[str]:
         if option.is_flag:
             flags.append(flag)
             continue
-        for each in cast("tuple[object, ...]", value) if option.multiple else (value,):
+        for item in cast("tuple[object, ...]", value) if option.multiple else (value,):
             flags.append(
-                f"{flag}={each:f}s" if isinstance(each, float) else f"{flag}={each}"
+                f"{flag}={item:f}s" if isinstance(item, float) else f"{flag}={item}"
             )  # floats are durations
     return flags
 
@@ -83,6 +83,6 @@ def given_flags(*, without: Collection[str]) -> list[str]:
 def given_arguments() -> list[str]:
     """Return the positional arguments of the running command, after `--`. Only variadic ones are supported."""
     ctx = click.get_current_context()
-    names = (each.name or "" for each in ctx.command.params if isinstance(each, click.Argument))
+    names = (param.name or "" for param in ctx.command.params if isinstance(param, click.Argument))
     values = [str(value) for name in names for value in ctx.params[name]]
     return ["--", *values] if values else []

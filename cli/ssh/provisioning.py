@@ -288,7 +288,8 @@ def _probe(server: Server, request: Request, targets: Sequence[str]) -> Facts:
 def _raise_for_problems(problems: Sequence[str]) -> None:
     if problems:
         raise Invalid(
-            "nothing was changed, because these checks failed:" + "".join(f"\n  {each}" for each in problems)
+            "nothing was changed, because these checks failed:"
+            + "".join(f"\n  {problem}" for problem in problems)
         )
 
 

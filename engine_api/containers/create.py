@@ -75,12 +75,12 @@ async def _create_record(client: Client, spec: ServiceSpec) -> str:
 async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
     """Create a container's plain local volumes before it starts, as Docker does. Cluster volumes and volumes with
     options are created at start, as is any that the node fails to create now."""
-    plain = [each for each in spec.task.container.mounts if each.type == "volume" and each.source]
+    plain = [mount for mount in spec.task.container.mounts if mount.type == "volume" and mount.source]
     plain = [each for each in plain if each.volume_driver is None or not each.volume_driver.options]
     if not plain:
         return
     with suppress(PyswarmError):
-        known = {each.spec.name for each in await call.client.volumes()}
+        known = {volume.spec.name for volume in await call.client.volumes()}
         for each in plain:
             wanted = MakeVolume(name=each.source, labels=each.volume_labels)
             if each.source not in known and await node_client.ask(call.client, wanted):
@@ -116,10 +116,12 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
         return spec
     ids, container = RandomIds(), spec.task.container
     mounts = tuple(
-        replace(each, source=ids.new_id() + ids.new_id(), volume_labels={**each.volume_labels, ANONYMOUS: ""})
-        if each.type == "volume" and not each.source
-        else each
-        for each in container.mounts
+        replace(
+            mount, source=ids.new_id() + ids.new_id(), volume_labels={**mount.volume_labels, ANONYMOUS: ""}
+        )
+        if mount.type == "volume" and not mount.source
+        else mount
+        for mount in container.mounts
     )
     return with_container(spec, mounts=mounts)
 

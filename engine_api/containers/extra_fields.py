@@ -106,9 +106,9 @@ def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
     binds = (text.split(":") for text in host.get("Binds") or ())
     modes = {normpath(parts[1]): parts[2] for parts in binds if len(parts) == 3}
     return [
-        {**each, "Mode": modes.get(normpath(each["Destination"]), "z" if each["Type"] == "volume" else "")}
-        for each in mounts
-        if each["Destination"] not in (host.get("Tmpfs") or ())
+        {**mount, "Mode": modes.get(normpath(mount["Destination"]), "z" if mount["Type"] == "volume" else "")}
+        for mount in mounts
+        if mount["Destination"] not in (host.get("Tmpfs") or ())
     ]
 
 

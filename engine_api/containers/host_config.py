@@ -328,10 +328,10 @@ def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
     found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
     by_target: dict[str, Mount] = {}
-    for each in found:
+    for mount in found:
         # An identical duplicate is allowed: earlier releases showed a mount under both Binds and Mounts.
-        if by_target.setdefault(posixpath.normpath(each.target), each).source != each.source:
-            raise Invalid(f"Duplicate mount point: {each.target}")
+        if by_target.setdefault(posixpath.normpath(mount.target), mount).source != mount.source:
+            raise Invalid(f"Duplicate mount point: {mount.target}")
     free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in by_target)
     found += [Mount(type="volume", target=path) for path in free]
     _check_drivers(found, as_text(host.get("VolumeDriver"), "HostConfig.VolumeDriver"))
@@ -496,7 +496,7 @@ def host_config(
         "PortBindings": bindings(ports),
         "RestartPolicy": restart_policy(spec.restart),
         "AutoRemove": auto_remove,
-        "Mounts": [mount_json(each) for each in container.mounts if not _is_bind(each)],
+        "Mounts": [mount_json(mount) for mount in container.mounts if not _is_bind(mount)],
         **{name: None if value == [] else value for name, value in written(container, _CONTAINER).items()},
         "ConsoleSize": list(container.console_size or (0, 0)),
         "IpcMode": container.ipc_mode or "private",
@@ -509,10 +509,12 @@ def host_config(
         ]
         or None,
         "Devices": [
-            written(each, _DEVICE) | {"PathInContainer": each.path_in_container or each.path_on_host}
-            for each in container.devices
+            written(device, _DEVICE) | {"PathInContainer": device.path_in_container or device.path_on_host}
+            for device in container.devices
         ],
-        "Ulimits": [{"Name": each.name, "Hard": each.hard, "Soft": each.soft} for each in container.ulimits],
+        "Ulimits": [
+            {"Name": ulimit.name, "Hard": ulimit.hard, "Soft": ulimit.soft} for ulimit in container.ulimits
+        ],
         "Runtime": spec.runtime or "runc",
         **written(resources, CGROUP_SETTINGS),
         **{

@@ -348,7 +348,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
     for config in await client.configs([("label", f"{CONTAINER_LABEL}={service.id}")]):
         with suppress(NotFound):
             await client.remove("config", config.id)
-    own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
+    own = {mount.source for mount in service.spec.task.container.mounts if ANONYMOUS in mount.volume_labels}
     if volumes and own:
         await remove_anonymous(client, own, container.node)
 
@@ -362,14 +362,14 @@ async def prune(call: Call) -> web.Response:
     with suppress(PyswarmError):
         await node_client.ask(call.client, PruneContainers(keep=tuple(each.id for each in found)))
         sizes = await node_client.ask(call.client, Sizes())
-    for each in found:
-        if each.service is None or each.state not in ("created", "exited"):
+    for container in found:
+        if container.service is None or container.state not in ("created", "exited"):
             continue
-        if each.node in ("", call.backend.config.node_id) and selection.takes(
-            each.spec.container.labels, each.created
+        if container.node in ("", call.backend.config.node_id) and selection.takes(
+            container.spec.container.labels, container.created
         ):
-            await discard(call.client, each, each.service, volumes=False)
-            gone.append(each.id)
+            await discard(call.client, container, container.service, volumes=False)
+            gone.append(container.id)
     return json_response({"ContainersDeleted": gone, "SpaceReclaimed": sum(sizes.get(id, 0) for id in gone)})
 
 

@@ -43,10 +43,17 @@ async def ls(call: Call) -> web.StreamResponse:
             images = await images_of(client, part) if choice.needs_images else {}
             found = [each for each in part if choice.matches(each, networks, images)][: choice.page_limit]
             images = images or await images_of(client, found)
-            for each in found:
-                written = await _written(client, each, sizes) if sized else None
-                sources = each, each.described(now), networks, images, call.backend.config.state_dir, written
-                entries.add(_sort_key(each), _ENTRY_CACHE.of(each.id, *sources))
+            for container in found:
+                written = await _written(client, container, sizes) if sized else None
+                sources = (
+                    container,
+                    container.described(now),
+                    networks,
+                    images,
+                    call.backend.config.state_dir,
+                    written,
+                )
+                entries.add(_sort_key(container), _ENTRY_CACHE.of(container.id, *sources))
         return await stream_list(call, choice.apply_range(entries))
 
 
@@ -55,7 +62,7 @@ async def _batches(
 ) -> AsyncIterator[Sequence[Container]]:
     """Yield the containers in batches, one for each page of tasks. Standalone containers come with the last batch,
     since their tasks may span several pages."""
-    standalone = {each.id for each in services if each.spec.standalone}
+    standalone = {service.id for service in services if service.spec.standalone}
     runs: list[Task] = []
     while page.next:
         runs += (task for task in page.tasks if task.service_id in standalone)
@@ -131,7 +138,7 @@ _ENTRY_CACHE = Entries(_entry)
 
 def with_size(entry: Mapping[str, Any], written: int, images: Mapping[str, Json]) -> Mapping[str, Any]:
     """Add the size of the writable layer, and the total including the image, to a list entry."""
-    below = next((int(each["Size"]) for each in images.values() if each["Id"] == entry["ImageID"]), 0)
+    below = next((int(image["Size"]) for image in images.values() if image["Id"] == entry["ImageID"]), 0)
     return {**entry, "SizeRw": written, "SizeRootFs": written + below}
 
 

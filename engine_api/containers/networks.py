@@ -120,7 +120,7 @@ async def _attach(
 
     now = await call.client.amend(service, changed)
     if container.running:
-        networks = tuple(each.target for each in now.spec.task.networks)
+        networks = tuple(attachment.target for attachment in now.spec.task.networks)
         question = AwaitNetworks(container=container.id, networks=networks)
         try:
             await node_client.ask(call.client, question, node=container.node)

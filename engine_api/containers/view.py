@@ -175,7 +175,7 @@ def filter_attributes(
         health=container_state.health(container.status),
         labels={**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         networks={endpoint["NetworkID"] or name: name for name, endpoint in attached.items()},
-        mounts=[text for each in container.spec.container.mounts for text in (each.source, each.target)],
+        mounts=[text for mount in container.spec.container.mounts for text in (mount.source, mount.target)],
         published=[(each["PublicPort"], each["Type"]) for each in at if "PublicPort" in each],
         exposed=[(each["PrivatePort"], each["Type"]) for each in at],
         is_task=container.service is None,
@@ -206,7 +206,7 @@ def summary(
             **({"Annotations": dict(spec.annotations)} if spec.annotations else {}),
         },
         "NetworkSettings": {"Networks": attached},
-        "Mounts": [mount_point(each) for each in spec.mounts],
+        "Mounts": [mount_point(mount) for mount in spec.mounts],
     }
 
 
@@ -267,7 +267,7 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
         return {mode: _endpoint("", None, None, ())}
     given = container.task.networks if container.task is not None and container.running else ()
     attached = {each.network_id: each for each in given}
-    requested = {each.target: each for each in container.spec.networks}
+    requested = {attachment.target: attachment for attachment in container.spec.networks}
     found: dict[str, dict[str, Any]] = {}
     for id in dict.fromkeys((*requested, *attached)):
         network = networks.get(id)
@@ -355,8 +355,8 @@ def with_volume_sources(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
     """Fill in each volume's source directory in an `inspect` response. It is at the same path below the state directory
     (`state`) on every node."""
     mounts = [
-        {**each, "Source": f"{state}/agent/volumes/{each['Name']}/_data"} if each.get("Name") else each
-        for each in shown["Mounts"]
+        {**mount, "Source": f"{state}/agent/volumes/{mount['Name']}/_data"} if mount.get("Name") else mount
+        for mount in shown["Mounts"]
     ]
     return {**shown, "Mounts": mounts}
 
@@ -398,7 +398,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             container.spec, published, network_mode(container, attached), auto_remove=container.auto_remove
         ),
         "GraphDriver": {"Name": "overlay2", "Data": None},
-        "Mounts": [mount_point(each) for each in spec.mounts],
+        "Mounts": [mount_point(mount) for mount in spec.mounts],
         "Config": {
             **config,
             "Hostname": spec.hostname or container.id[:12],

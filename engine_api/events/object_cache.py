@@ -32,8 +32,10 @@ class ObjectCache:
 
     async def preload(self, client: Client) -> None:
         """Load the objects that past events refer to."""
-        self._standalone = {each.id: each for each in await client.services() if each.spec.standalone}
-        self._networks = {each.id: each for each in await client.networks()}
+        self._standalone = {
+            service.id: service for service in await client.services() if service.spec.standalone
+        }
+        self._networks = {network.id: network for network in await client.networks()}
 
     def mark_disconnected(self) -> None:
         """Record that the leader was lost."""

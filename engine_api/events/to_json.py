@@ -204,16 +204,18 @@ def _network_events(
 ) -> list[Message]:
     """Return the events for the networks that a container connects to or disconnects from."""
     attachments = container.task.networks if container.task is not None else ()
-    known = [networks[each.network_id] for each in attachments if each.network_id in networks]
+    known = [
+        networks[attachment.network_id] for attachment in attachments if attachment.network_id in networks
+    ]
     return [message("network", action, each.id, membership(each, container), time, "local") for each in known]
 
 
 def _volumes(container: Container, action: str, time: float) -> list[Message]:
     """Return the events for the volumes that a container mounts or unmounts."""
     return [
-        message("volume", action, each.source, _mount_attributes(each, container, action), time, "local")
-        for each in container.spec.container.mounts
-        if each.type == "volume" and each.source
+        message("volume", action, mount.source, _mount_attributes(mount, container, action), time, "local")
+        for mount in container.spec.container.mounts
+        if mount.type == "volume" and mount.source
     ]
 
 

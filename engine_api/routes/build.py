@@ -166,7 +166,7 @@ def _network(mode: str) -> str:
 
 def _ulimits(call: Call) -> tuple[str, ...]:
     rows = [as_object(each, "ulimits") for each in as_list(_json(call, "ulimits"), "ulimits")]
-    return tuple(f"{each.get('Name')}={each.get('Soft')}:{each.get('Hard')}" for each in rows)
+    return tuple(f"{row.get('Name')}={row.get('Soft')}:{row.get('Hard')}" for row in rows)
 
 
 def _json(call: Call, name: str) -> Any:

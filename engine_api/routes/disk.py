@@ -36,7 +36,8 @@ async def df(call: Call) -> web.Response:
     images = await images_of(client, local_containers)
     if "image" in wanted:
         users = Counter(
-            view.image_id(each, images.get(view.image_name(each), {})) for each in local_containers
+            view.image_id(container, images.get(view.image_name(container), {}))
+            for container in local_containers
         )
         found["Images"] = [
             with_virtual_size(call, {"ParentId": "", **image, "Containers": users[image["Id"]]})
@@ -44,15 +45,15 @@ async def df(call: Call) -> web.Response:
         ]
     if "container" in wanted:
         sizes = await node_client.ask(client, Sizes())
-        networks = {each.id: each for each in await client.networks()}
+        networks = {network.id: network for network in await client.networks()}
         now = call.backend.clock.now()
         found["Containers"] = [
             with_size(
-                view.summary(each, each.described(now), networks, images),
-                sizes.get(each.id, 0),
+                view.summary(container, container.described(now), networks, images),
+                sizes.get(container.id, 0),
                 images,
             )
-            for each in local_containers
+            for container in local_containers
         ]
     if "volume" in wanted:
         listed = await node_client.ask(client, ListVolumes())

@@ -170,10 +170,10 @@ def _conflict(name: str, image: Image, users: Sequence[Container], *, forced: bo
 async def _refuse_if_used_by_unstarted(call: Call, name: str, image: Image) -> None:
     """Raise Conflict if the image is used by a container that was created but never started. The node cannot check
     this, because it does not know such a container yet."""
-    for each in await _containers_using(call, image, ()):
-        assert each.service is not None, "without tasks, only standalone containers are found"
-        if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:
-            raise Conflict(_conflict(name, image, (each,)))
+    for container in await _containers_using(call, image, ()):
+        assert container.service is not None, "without tasks, only standalone containers are found"
+        if container.service.spec.stopped and (await refreshed(call.client, container.service)).task is None:
+            raise Conflict(_conflict(name, image, (container,)))
 
 
 async def prune(call: Call) -> web.Response:

@@ -93,11 +93,11 @@ async def inspect(call: Call) -> web.Response:
 def _members(network: Network, all_containers: Iterable[Container]) -> dict[str, Any]:
     """Return the containers running on the network, on any node, by id."""
     members: dict[str, Any] = {}
-    for each in all_containers:
-        endpoint = endpoints(each, {network.id: network}).get(network.spec.name)
-        if endpoint is not None and each.running:
-            members[each.id] = {
-                "Name": each.name,
+    for container in all_containers:
+        endpoint = endpoints(container, {network.id: network}).get(network.spec.name)
+        if endpoint is not None and container.running:
+            members[container.id] = {
+                "Name": container.name,
                 "EndpointID": endpoint["EndpointID"],
                 "MacAddress": endpoint["MacAddress"],
                 "IPv4Address": _cidr(endpoint["IPAddress"], endpoint["IPPrefixLen"]),

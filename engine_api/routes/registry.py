@@ -128,8 +128,8 @@ async def create(call: Call) -> web.StreamResponse:
         return await _stream_lines(call, _pull_lines(call, tagged(name, tag), auth, platform))
 
     async def all_lines() -> AsyncGenerator[Line]:
-        for each in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
-            async with aclosing(_pull_lines(call, tagged(name, each), auth, platform)) as found:
+        for tag_name in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
+            async with aclosing(_pull_lines(call, tagged(name, tag_name), auth, platform)) as found:
                 async for line in found:
                     yield line
 

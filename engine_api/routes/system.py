@@ -88,7 +88,9 @@ async def info(call: Call) -> web.Response:
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
     """Return the container counts. The managers count tasks, but a standalone container counts once however often it
     has run."""
-    standalone = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
+    standalone = [
+        ("service", service.id) for service in await call.client.services() if service.spec.standalone
+    ]
     runs = await call.client.tasks(standalone) if standalone else ()
     count = found.tasks - len(runs) + len(standalone)
     return {"Containers": count, "ContainersStopped": max(0, count - found.tasks_running)}
@@ -122,9 +124,9 @@ _NO_SWARM: Mapping[str, Any] = {
 async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the swarm's managers and its certificate issuer."""
     found = [
-        {"NodeID": each.id, "Addr": each.manager_status.addr}
-        for each in await call.client.nodes([("role", "manager")])
-        if each.manager_status is not None
+        {"NodeID": node.id, "Addr": node.manager_status.addr}
+        for node in await call.client.nodes([("role", "manager")])
+        if node.manager_status is not None
     ]
     cluster_json: Mapping[str, Any] = shown["Cluster"]
     signed = {**cluster_json, "TLSInfo": with_issuer(cluster_json["TLSInfo"])} if cluster_json else None

@@ -53,7 +53,7 @@ async def _task_renderer(call: Call) -> Callable[[Iterable[Task]], Iterable[Json
             return False
         return matchers is None or (task.service_id in matchers and matchers[task.service_id].clean(task))
 
-    return lambda tasks: (structs.task(each, networks) for each in tasks if is_selected(each))
+    return lambda tasks: (structs.task(task, networks) for task in tasks if is_selected(task))
 
 
 def _is_standalone(task: Task, service: Service | None) -> bool:

@@ -40,8 +40,8 @@ def _row(found: Mapping[str, Any]) -> Row:
 async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> dict[str, Row]:
     base = f"{(await client.info()).state_dir}/agent/volumes"
     return {
-        each.spec.name: structs.volume(each, f"{base}/{each.spec.name}/_data")
-        for each in await client.volumes(pairs)
+        volume.spec.name: structs.volume(volume, f"{base}/{volume.spec.name}/_data")
+        for volume in await client.volumes(pairs)
     }
 
 
@@ -49,7 +49,7 @@ async def ls(call: Call) -> web.Response:
     """List the cluster's volumes and this node's other volumes."""
     client, pairs = call.client, call.filters()
     found = await _records(client, pairs)
-    known = {each.spec.name for each in await client.volumes()} if pairs else set(found)
+    known = {volume.spec.name for volume in await client.volumes()} if pairs else set(found)
     used: set[str] = set()
     if any(key == "dangling" for key, _ in pairs):
         used = await volume_deletion.mounted(client)
@@ -128,7 +128,9 @@ async def remove(call: Call) -> web.Response:
     except NotFound:
         # A node-local volume. The node does not know about containers that were never started.
         if waiting := [
-            each for each in await _containers_using(call.client, name) if each.service is not None
+            container
+            for container in await _containers_using(call.client, name)
+            if container.service is not None
         ]:
             raise _in_use_error(name, waiting) from None
     except Conflict as error:

@@ -84,7 +84,7 @@ def network_services(
     obj: Network, services: Iterable[Service], tasks: Iterable[Task], nodes: Iterable[Node]
 ) -> dict[str, Struct]:
     """Return the services on a network by name, with their VIPs and their tasks' addresses."""
-    hosts = {each.id: each.status.addr for each in nodes}
+    hosts = {node.id: node.status.addr for node in nodes}
     members: dict[str, list[Struct]] = {}
     for each in tasks:
         for attachment in each.networks:

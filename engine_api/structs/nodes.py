@@ -58,14 +58,14 @@ def task(obj: Task, networks: Mapping[str, Network] | None = None) -> Struct:
             {},
             {
                 "Network": (
-                    _attached_network(known[each.network_id])
-                    if each.network_id in known
-                    else go_struct("swarm.Network", {"ID": each.network_id})
+                    _attached_network(known[attachment.network_id])
+                    if attachment.network_id in known
+                    else go_struct("swarm.Network", {"ID": attachment.network_id})
                 ),
-                "Addresses": list(each.addresses),
+                "Addresses": list(attachment.addresses),
             },
         )
-        for each in obj.networks
+        for attachment in obj.networks
     ]
     iteration = None
     if obj.job_iteration is not None:

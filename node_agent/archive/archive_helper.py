@@ -98,7 +98,8 @@ def enter(view: Mapping[str, Any]) -> None:
         _checked(libc.unshare(_CLONE_NEWNS), "/")
         _checked(libc.mount(None, b"/", None, ctypes.c_ulong(_PRIVATE), None), "/")
     trees = [
-        _checked(libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(each[0]), _COPY), each[0]) for each in mounts
+        _checked(libc.syscall(_OPEN_TREE, _AT_FDCWD, os.fsencode(mount[0]), _COPY), mount[0])
+        for mount in mounts
     ]
     os.chroot(view["root"])
     os.chdir("/")
@@ -176,9 +177,9 @@ def read(path: str, target: BinaryIO, *, rooted: bool = False) -> None:
             return
         if rooted:
             tar.add("/", recursive=False, filter=_rooted)
-        for each in sorted(Path("/").iterdir()):
-            recursive = each.name not in _KERNELS
-            tar.add(each, arcname=each.name, recursive=recursive, filter=_rooted if rooted else None)
+        for entry in sorted(Path("/").iterdir()):
+            recursive = entry.name not in _KERNELS
+            tar.add(entry, arcname=entry.name, recursive=recursive, filter=_rooted if rooted else None)
 
 
 def _rooted(member: tarfile.TarInfo) -> tarfile.TarInfo:

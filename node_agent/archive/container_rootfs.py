@@ -107,7 +107,7 @@ class ContainerFiles:
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)
-        persistent = tuple(each for each in spec.mounts if each.type in ("bind", "volume"))
+        persistent = tuple(mount for mount in spec.mounts if mount.type in ("bind", "volume"))
         bare = replace(spec, mounts=persistent, secrets=(), configs=(), ipc_mode="")
         task = replace(container, spec=replace(container.spec, container=bare))
         try:
@@ -117,7 +117,7 @@ class ContainerFiles:
                 layered=root,
                 upper=self._paths.task_state(container.layer) / "upper",
                 image_id=image.id,
-                mounted={DOCKERENV, *KERNELS, *(each.target for each in spec.mounts)},
+                mounted={DOCKERENV, *KERNELS, *(mount.target for mount in spec.mounts)},
                 mounts=binds,
             )
         finally:

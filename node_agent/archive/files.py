@@ -170,7 +170,7 @@ def _stat_directly(root: Path, path: str) -> Any:
 
 def _view_with_mounts(paths: RootPaths) -> dict[str, Any]:
     """Return the helper's PLACE argument for the file system as the container's processes see it."""
-    mounts = [(each.source, each.target, "ro" in each.options) for each in paths.mounts]
+    mounts = [(mount.source, mount.target, "ro" in mount.options) for mount in paths.mounts]
     return {"root": str(paths.root), "mounts": mounts}
 
 

@@ -41,7 +41,7 @@ class MachineCommands:
                 "active": sum(1 for image in images if image.containers),
                 "size": image_usage,
                 "reclaimable": image_usage
-                - self._images.disk_use({each.id for each in images if each.containers}),
+                - self._images.disk_use({image.id for image in images if image.containers}),
             },
             "volumes": {
                 "total": len(volumes),

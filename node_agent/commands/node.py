@@ -53,7 +53,7 @@ class NodeCommands:
             raise Invalid(
                 f"a network probe is limited to {MAX_PROBED_NODES} nodes and {MAX_PROBE_SECONDS:.0f} s"
             )
-        peers = [Peer(each["number"], each["address"]) for each in request.peers]
+        peers = [Peer(peer["number"], peer["address"]) for peer in request.peers]
         found = await self._network.probe(request.number, peers, request.seconds)
         return {str(number): asdict(result) for number, result in found.items()}
 

@@ -215,15 +215,17 @@ class VolumeCommands:
         moves, volumes = self._storage.moves, [ask.read(ask.BackUpVolume, each) for each in request.volumes]
         jobs = [
             BackupJob(
-                repository=Repository(to=each.to, secret=each.secret, volume=each.name, series=each.series),
-                data=moves.data(each.name),
-                keep=each.keep,
-                provisional=each.provisional,
+                repository=Repository(
+                    to=volume.to, secret=volume.secret, volume=volume.name, series=volume.series
+                ),
+                data=moves.data(volume.name),
+                keep=volume.keep,
+                provisional=volume.provisional,
             )
-            for each in volumes
+            for volume in volumes
         ]
         freezes: list[float] = []
-        freeze = moves.hold({each.name: _freeze_hooks(each.still) for each in volumes}, freezes.append)
+        freeze = moves.hold({volume.name: _freeze_hooks(volume.still) for volume in volumes}, freezes.append)
         snapshots, errors = await moves.backups.save(jobs, freeze), list[str]()
         for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
             try:

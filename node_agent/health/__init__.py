@@ -18,7 +18,7 @@ def examine(config: NodeConfig | None, now: float, request: Examine) -> Sequence
     """
     connections = [facts.ConnectionTest(**each) for each in request.ways]
     found = checks.findings(facts.gather(config, now, request.now, connections, resolving=True))
-    return [{each.name: getattr(finding, each.name) for each in own_fields(finding)} for finding in found]
+    return [{field.name: getattr(finding, field.name) for field in own_fields(finding)} for finding in found]
 
 
 def connection_tests(managers: Sequence[str]) -> tuple[Way, ...]:

@@ -72,6 +72,8 @@ class HealthMonitor:
         state = await asyncio.to_thread(
             facts.gather, self._config(), now, now, connections, resolving="dns" in self._suspect_checks
         )
-        self._full_findings = [each for each in checks.findings(state) if each.check not in CHEAP_CHECKS]
-        self._suspect_checks = {each.check for each in self._full_findings}
+        self._full_findings = [
+            finding for finding in checks.findings(state) if finding.check not in CHEAP_CHECKS
+        ]
+        self._suspect_checks = {finding.check for finding in self._full_findings}
         self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._full_findings else HEALTHY_PERIOD)

@@ -250,9 +250,9 @@ class Builder:
     async def _with_config(self, base: str, changes: Sequence[str]) -> str:
         """Return a copy of an image with a changed configuration. Raises Invalid for an instruction that would change
         files."""
-        for each in instructions("\n".join(changes)):
-            if each.keyword not in _CHANGES and not each.onbuild:
-                raise Invalid(f"{each.keyword} is not a valid change command")
+        for instruction in instructions("\n".join(changes)):
+            if instruction.keyword not in _CHANGES and not instruction.onbuild:
+                raise Invalid(f"{instruction.keyword} is not a valid change command")
         with self._buildah.scratch("commit") as empty:
             text = "\n".join((f"FROM {base}", *changes, ""))
             return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)

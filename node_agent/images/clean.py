@@ -72,7 +72,7 @@ class Cleaner:
             if spare:
                 await self._library.names.take_away((spare,))
         left = {each.id for each in self._library.store.images()}
-        return [image.id, *(each.id for each in ancestors if each.id not in left)]
+        return [image.id, *(ancestor.id for ancestor in ancestors if ancestor.id not in left)]
 
     async def prune(
         self,

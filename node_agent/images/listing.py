@@ -68,7 +68,7 @@ class Listing:
 
     def _parent(self, image: StoredImage) -> str:
         store = self._library.store
-        built_on = (f"sha256:{each.id}" for each in store.ancestors(image))
+        built_on = (f"sha256:{ancestor.id}" for ancestor in store.ancestors(image))
         return made_of(store.raw_config(image))["Parent"] or next(built_on, "")
 
     async def inspect(self, reference: str) -> Mapping[str, Any]:
@@ -115,15 +115,15 @@ class Listing:
                     "Size": 0 if step.get("empty_layer") or not sizes else sizes.pop(),
                 },
             )
-        for each in (*reversed(self._library.store.ancestors(image)), image):
-            ancestor_config = self._library.store.raw_config(each)
+        for ancestor in (*reversed(self._library.store.ancestors(image)), image):
+            ancestor_config = self._library.store.raw_config(ancestor)
             at = len(shown) - len(ancestor_config.get("history") or ())
             if 0 <= at < len(shown):
                 known = {
-                    "Tags": list(familiar_names(each)) or None,
+                    "Tags": list(familiar_names(ancestor)) or None,
                     "Comment": str(ancestor_config.get("comment") or ""),
                 }
-                shown[at] = {**shown[at], "Id": f"sha256:{each.id}", **known}
+                shown[at] = {**shown[at], "Id": f"sha256:{ancestor.id}", **known}
         return shown
 
 

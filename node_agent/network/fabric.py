@@ -602,7 +602,7 @@ class Fabric:
 
 def _with_actual_indexes(interfaces: Iterable[Interface]) -> tuple[Interface, ...]:
     """Return the interfaces with the indexes that the kernel gave them in the calling thread's namespace."""
-    return tuple(replace(each, index=socket.if_nametoindex(each.name)) for each in interfaces)
+    return tuple(replace(interface, index=socket.if_nametoindex(interface.name)) for interface in interfaces)
 
 
 def _create_handles() -> _NamespaceHandles:

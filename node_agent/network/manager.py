@@ -286,7 +286,7 @@ class NetworkManager:
         node is skipped, because the rules would take over its connections."""
         tasks = self._tasks.values()
         own = [
-            (id, each.address, each.ports) for id, each in sorted(self._attached.tasks.items()) if each.ports
+            (id, task.address, task.ports) for id, task in sorted(self._attached.tasks.items()) if task.ports
         ]
         servers = published_ports.servers6(tasks, self._tables, {id: address for id, address, _ in own})
         mesh = [self._plans[id] for id, table in self._tables.items() if table.network.spec.ingress]
@@ -572,14 +572,18 @@ class NetworkManager:
 
     def _interface_order(self, task: Task) -> tuple[str, ...]:
         record = self._attached.tasks.get(task.id)
-        return record.places if record and record.places else tuple(each.network_id for each in task.networks)
+        return (
+            record.places
+            if record and record.places
+            else tuple(attachment.network_id for attachment in task.networks)
+        )
 
     async def reconnect(self, task: Task) -> None:
         """Connect a running task to the networks that it now lists, without touching its unchanged interfaces."""
         client = self._dns.client(task.id)
         if client is None:
             return
-        networks = [each.network_id for each in task.networks]
+        networks = [attachment.network_id for attachment in task.networks]
         order = interfaces.interface_order(client.networks, networks)
         if order == client.networks:
             return

@@ -152,7 +152,7 @@ class Driver:
 
     def report(self) -> ProxyReport:
         served = self._layout or Layout()
-        certificates = tuple(each.id for each in served.certificates.values())
+        certificates = tuple(certificate.id for certificate in served.certificates.values())
         return ProxyReport(
             challenges=() if self._haproxy.http_port in self._held else tuple(served.challenges),
             certificates=() if self._haproxy.https_port in self._held else certificates,

@@ -83,7 +83,9 @@ class Layout:
     def maps(self) -> dict[str, Mapping[str, str]]:
         """Return the entries of HAProxy's maps, by file name."""
         return {
-            "routes.map": {each.site.key: each.name for each in self.backends if each.site is not None},
+            "routes.map": {
+                backend.site.key: backend.name for backend in self.backends if backend.site is not None
+            },
             "names.map": {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site},
             "challenges.map": self.challenges,
             rules.STICKY_MAP: dict(entry for each in self.backends for entry in _cookies(each)),

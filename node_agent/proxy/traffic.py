@@ -75,7 +75,7 @@ class Traffic:
         routes = {(site.service_id, site.key): site for site in sites}
         tasks = {server.task_id for site in sites for server in site.servers}
         self._routes = {key: self._routes.get(key) or _no_traffic(site) for key, site in routes.items()}
-        self._tasks = {id: each for id, each in self._tasks.items() if id in tasks}
+        self._tasks = {id: task for id, task in self._tasks.items() if id in tasks}
 
     @property
     def routes(self) -> tuple[RouteTraffic, ...]:

@@ -29,9 +29,9 @@ def referenced_images(request: BuildImage, context: Path) -> list[str]:
 
 def _dockerfile(context: Path, name: str) -> str:
     with tarfile.open(context) as archive:
-        for each in (name,) if name else DOCKERFILES:
+        for candidate in (name,) if name else DOCKERFILES:
             with suppress(KeyError):
-                if file := archive.extractfile(posixpath.normpath(each)):
+                if file := archive.extractfile(posixpath.normpath(candidate)):
                     return file.read(_MAX_DOCKERFILE_SIZE).decode(errors="replace")
     return ""
 

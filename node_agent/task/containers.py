@@ -73,7 +73,7 @@ class Containers:
     async def stats(self, task: str) -> Mapping[str, Any]:
         """Return the container's current resource usage, as the fields of `ContainerStats`."""
         found = await self._runtime.stats(task)
-        return {each.name: getattr(found, each.name) for each in own_fields(found)}
+        return {field.name: getattr(found, field.name) for field in own_fields(found)}
 
     def user_problem(self, task: str, user: str) -> str:
         """Return the reason why a command cannot run as `user` in the task's container, or "" if it can.
@@ -91,12 +91,12 @@ class Containers:
         probes = self._worker.started(task).health.probes
         log = [
             {
-                "Start": rfc3339(each.began),
-                "End": rfc3339(each.ended),
-                "ExitCode": -1 if each.output.startswith(_TOO_LONG) else each.code,
-                "Output": each.output,
+                "Start": rfc3339(probe.began),
+                "End": rfc3339(probe.ended),
+                "ExitCode": -1 if probe.output.startswith(_TOO_LONG) else probe.code,
+                "Output": probe.output,
             }
-            for each in probes
+            for probe in probes
         ]
         return {"FailingStreak": probes[-1].streak if probes else 0, "Log": log}
 

@@ -76,7 +76,9 @@ class Dependencies:
                 known.clear()
         update(self.secrets, {each.id: each for each in assignments.secrets}, assignments.removed_secrets)
         update(self.configs, {each.id: each for each in assignments.configs}, assignments.removed_configs)
-        update(self.volumes, {each.id: each for each in assignments.volumes}, assignments.removed_volumes)
+        update(
+            self.volumes, {volume.id: volume for volume in assignments.volumes}, assignments.removed_volumes
+        )
 
     def as_assignments(self) -> Assignments:
         """Return the dependencies as a complete set of assignments, without tasks."""

@@ -17,8 +17,8 @@ def address(own_task: Task, other: Task) -> str:
     """Return the address of the task `other` on a network that it shares with the task `own_task`, or "" if they
     share none.
     """
-    networks = {each.network_id for each in own_task.networks}
-    shared = [each for each in other.networks if each.network_id in networks]
+    networks = {attachment.network_id for attachment in own_task.networks}
+    shared = [attachment for attachment in other.networks if attachment.network_id in networks]
     return next((text.partition("/")[0] for each in shared for text in each.addresses), "")
 
 

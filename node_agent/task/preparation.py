@@ -63,7 +63,7 @@ class Preparation:
 
     def _on_default_network(self, task: Task) -> bool:
         known = self._dependencies.tables.networks
-        return all(known[each.network_id].network.spec.name == "bridge" for each in task.networks)
+        return all(known[attachment.network_id].network.spec.name == "bridge" for attachment in task.networks)
 
     def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
         """Return the container spec, pinned to the image under its writable layer if that exists. The image's tag may

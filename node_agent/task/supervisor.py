@@ -117,7 +117,7 @@ class Supervisor:
         """The future that callers of `restart` wait for."""
         self._restart_stop_overrides = STOP_PER_SPEC
         self.stop_overrides = STOP_PER_SPEC
-        self.connected = frozenset(each.network_id for each in task.networks)
+        self.connected = frozenset(attachment.network_id for attachment in task.networks)
         """The ids of the networks that the container is currently connected to."""
 
     @property
@@ -397,7 +397,7 @@ class Supervisor:
     async def reconnect(self) -> None:
         """Connect the running container to the networks that its task now lists."""
         await self._network.reconnect(self._preparation.linked(self.task)[0])
-        self.connected = frozenset(each.network_id for each in self.task.networks)
+        self.connected = frozenset(attachment.network_id for attachment in self.task.networks)
         if self._launch is not None:
             self._launch = replace(self._launch, task=replace(self._launch.task, networks=self.task.networks))
 

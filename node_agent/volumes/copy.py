@@ -175,9 +175,9 @@ async def snapshot(requests: Sequence[PassRequest], freeze: Freeze) -> AsyncGene
         reflinks = [await asyncio.to_thread(disk.has_reflinks, prepared.work) for prepared in passes]
         staged: list[Pass] = []
         async with freeze():
-            for each, prepared, clones in zip(requests, passes, reflinks, strict=True):
-                await each.sender.scan(prepared, each.number, each.since)
-                staged.append(await each.sender.stage(prepared, reflinks=clones))
+            for request, prepared, clones in zip(requests, passes, reflinks, strict=True):
+                await request.sender.scan(prepared, request.number, request.since)
+                staged.append(await request.sender.stage(prepared, reflinks=clones))
         yield staged
 
 
@@ -322,8 +322,8 @@ class VolumeSender:
         which no receiver has built.
         """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
-        for each in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
-            self._drop(each)
+        for old_number in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
+            self._drop(old_number)
 
     def list_of(self, number: str) -> Path:
         """Return the path of the file that lists the volume's files at the start of the transfer `number`."""

@@ -152,7 +152,7 @@ async def _create_spare(socket: str, name: str, spare: str) -> Path:
 async def _require_unused(socket: str, name: str) -> None:
     """Raise Conflict if a running Docker container can write to the volume."""
     for container in await dockerd.call(socket, "GET", dockerd.filtered("/containers/json", volume=name)):
-        if any(each.get("Name") == name and each["RW"] for each in container["Mounts"]):
+        if any(mount.get("Name") == name and mount["RW"] for mount in container["Mounts"]):
             raise Conflict(
                 f"Docker's container {container['Names'][0].lstrip('/')} is running with the volume {name}: stop it"
             )

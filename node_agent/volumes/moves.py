@@ -324,9 +324,9 @@ class VolumeMoves:
             _sync(journal)
             plan = json.loads(journal.read_bytes())
             volumes = plan["volumes"]
-            earlier = {name: self._swap(name, each["inode"]) for name, each in volumes.items()}
+            earlier = {name: self._swap(name, volume["inode"]) for name, volume in volumes.items()}
             kept = {
-                name: self._settle(name, each["labels"], plan["copied"]) for name, each in volumes.items()
+                name: self._settle(name, volume["labels"], plan["copied"]) for name, volume in volumes.items()
             }
             _sync(journal)
             return {name: kept[name] or earlier[name] for name in volumes}

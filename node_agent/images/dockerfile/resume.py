@@ -42,26 +42,26 @@ class Reads:
 
 def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
     """Return a step's inputs. `contexts` are the request's additional contexts."""
-    each = _parsed(step)
-    origins = sources(each)
+    instruction = _parsed(step)
+    origins = sources(instruction)
     found = Reads(
         stages=[name for name in origins if name.startswith(STAGE) and name not in contexts],
-        arguments=each.keyword in ("RUN", "ARG") or "$" in step.text,
+        arguments=instruction.keyword in ("RUN", "ARG") or "$" in step.text,
     )
-    if each.keyword == "RUN":
-        mounts = [mount_fields(flag.removeprefix("--mount=")) for flag in each.flags]
+    if instruction.keyword == "RUN":
+        mounts = [mount_fields(flag.removeprefix("--mount=")) for flag in instruction.flags]
         binds = [fields for fields in mounts if fields.get("type") == "bind"]
         return replace(found, writes=any("rw" in fields or fields.get("ro") == "false" for fields in binds))
     origin = next(iter(origins), "")
-    if each.keyword not in ("COPY", "ADD") or origin == CONTEXT or (origin and origin not in contexts):
+    if instruction.keyword not in ("COPY", "ADD") or origin == CONTEXT or (origin and origin not in contexts):
         return found
-    paths = _sources(each)
+    paths = _sources(instruction)
     return replace(found, context=origin, files=paths, remote=not paths or any(map(_URL.match, paths)))
 
 
 def _parsed(step: Step) -> Instruction:
-    each = next(iter(instructions(Translation(stages=[[step]]).text)))
-    return replace(each, keyword="ONBUILD", rest="") if each.onbuild else each
+    instruction = next(iter(instructions(Translation(stages=[[step]]).text)))
+    return replace(instruction, keyword="ONBUILD", rest="") if instruction.onbuild else instruction
 
 
 def _sources(copy: Instruction) -> Sequence[str]:

@@ -58,7 +58,9 @@ def one_line_script(instruction: Instruction) -> str:
     if HEREDOC.match(instruction.arguments):
         return _eval(instruction.documents[0].text)
     return _eval(
-        "\n".join((instruction.arguments, *(each.text + each.name for each in instruction.documents)))
+        "\n".join(
+            (instruction.arguments, *(document.text + document.name for document in instruction.documents))
+        )
     )
 
 

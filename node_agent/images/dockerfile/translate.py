@@ -99,15 +99,15 @@ class _Translator:
             stage = self._start_stage(start, self._names[number])
             triggers, stage.triggers = stage.triggers, []
             todo = [*(replace(each, onbuild=False) for each in triggers), *body]
-            for each, following in zip(todo, [*todo[1:], None], strict=False):
-                stage.escape = each.escape
-                if each.onbuild:
-                    stage.triggers.append(each)
+            for instruction, following in zip(todo, [*todo[1:], None], strict=False):
+                stage.escape = instruction.escape
+                if instruction.onbuild:
+                    stage.triggers.append(instruction)
                 else:
-                    lines = list(self._translate(each, stage, following))
+                    lines = list(self._translate(instruction, stage, following))
                     stage.steps += [
                         Step(*pair)
-                        for pair in zip_longest(lines, [_summary(each)][: len(lines)], fillvalue="")
+                        for pair in zip_longest(lines, [_summary(instruction)][: len(lines)], fillvalue="")
                     ]
         self._finish(self.stages[-1])
 
@@ -122,11 +122,15 @@ class _Translator:
     def _mark_needed(self, target: int) -> None:
         self._needed.add(target)
         for number in range(target, 0, -1):
-            for each in self._blocks[number] if number in self._needed else ():
-                for name in sources(each):
-                    if "$" in name and each.keyword != "FROM":  # known only once the stage is translated
+            for instruction in self._blocks[number] if number in self._needed else ():
+                for name in sources(instruction):
+                    if (
+                        "$" in name and instruction.keyword != "FROM"
+                    ):  # known only once the stage is translated
                         self._needed.update(range(number))
-                    elif (found := self._find(expand(name, self._globals, each.escape), number)) is not None:
+                    elif (
+                        found := self._find(expand(name, self._globals, instruction.escape), number)
+                    ) is not None:
                         self._needed.add(found)
 
     def _start_stage(self, start: Instruction, name: str) -> Stage:
@@ -195,42 +199,45 @@ class _Translator:
 
     # ------------------------------------------------------------------------------ instructions
 
-    def _translate(self, each: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
+    def _translate(
+        self, instruction: Instruction, stage: Stage, following: Instruction | None
+    ) -> Iterator[str]:
         """Yield the instructions for buildah that stand for one of the user's, and update the stage."""
-        match each.keyword:
-            case _ if not each.arguments and each.keyword not in ("CMD", "ENTRYPOINT"):
-                raise Invalid(f"{each.keyword} requires at least one argument")
+        match instruction.keyword:
+            case _ if not instruction.arguments and instruction.keyword not in ("CMD", "ENTRYPOINT"):
+                raise Invalid(f"{instruction.keyword} requires at least one argument")
             case "ARG":
-                yield from [self._argument(stage, word) for word in each.words]
+                yield from [self._argument(stage, word) for word in instruction.words]
             case "ENV" | "LABEL":
-                yield _assignments(each, stage)
+                yield _assignments(instruction, stage)
             case "RUN":
-                yield translate_run(each, stage, self._mount_input, self.files)
+                yield translate_run(instruction, stage, self._mount_input, self.files)
             case "COPY" | "ADD":
-                yield from self._copy(each, stage)
+                yield from self._copy(instruction, stage)
             case "WORKDIR":
-                yield from _workdir(each, stage, following)
+                yield from _workdir(instruction, stage, following)
             case "USER":
-                stage.user = stage.expand(each.rest)
+                stage.user = stage.expand(instruction.rest)
                 yield f"USER {stage.quote(stage.user)}"
             case "STOPSIGNAL":
-                yield f"STOPSIGNAL {stage.quote(stage.expand(each.rest))}"
+                yield f"STOPSIGNAL {stage.quote(stage.expand(instruction.rest))}"
             case "VOLUME":
-                stage.volumes += map(stage.expand, _paths(each))
+                stage.volumes += map(stage.expand, _paths(instruction))
             case "EXPOSE":
-                ports = [port for word in stage.expand(each.rest).split() for port in _each_port(word)]
+                ports = [port for word in stage.expand(instruction.rest).split() for port in _each_port(word)]
                 stage.ports += ports
                 if ports and not self._ports_last:
                     yield f"EXPOSE {' '.join(ports)}"
             case "SHELL":
-                stage.shell = _json_list(each.rest) or ()
-                yield each.text
-            case "CMD" | "ENTRYPOINT" if stage.shell and _json_list(each.rest) is None:
-                yield f"{each.keyword} {json.dumps([*stage.shell, each.rest])}"  # buildah uses SHELL only for RUN
+                stage.shell = _json_list(instruction.rest) or ()
+                yield instruction.text
+            case "CMD" | "ENTRYPOINT" if stage.shell and _json_list(instruction.rest) is None:
+                # buildah uses SHELL only for RUN
+                yield f"{instruction.keyword} {json.dumps([*stage.shell, instruction.rest])}"
             case "HEALTHCHECK":
-                yield self._healthcheck(each)
+                yield self._healthcheck(instruction)
             case _:
-                yield each.text
+                yield instruction.text
 
     def _argument(self, stage: Stage, word: str) -> str:
         name, equals, default = word.partition("=")
@@ -249,58 +256,62 @@ class _Translator:
             return f"ARG {name}"
         return f"ARG {name}={stage.quote(value)}"
 
-    def _copy(self, each: Instruction, stage: Stage) -> Iterator[str]:
+    def _copy(self, instruction: Instruction, stage: Stage) -> Iterator[str]:
         """Translate COPY or ADD. `--link` is dropped, since it changes only how layers are cached. Here-documents are
         copied from the additional context CONTEXT."""
-        flags = [stage.expand(flag) for flag in each.flags if flag.partition("=")[0] != "--link"]
+        flags = [stage.expand(flag) for flag in instruction.flags if flag.partition("=")[0] != "--link"]
         flags = [
             f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
             for flag in flags
             if flag not in ("--from=", "--chown=", "--chmod=")
         ]
         if any(re.search(r"\s", flag) for flag in flags):
-            raise Invalid(f"{each.text}: the value of a flag contains a space or a line break")
-        paths = [stage.expand(word) for word in _paths(each) if not (each.documents and HEREDOC.match(word))]
+            raise Invalid(f"{instruction.text}: the value of a flag contains a space or a line break")
+        paths = [
+            stage.expand(word)
+            for word in _paths(instruction)
+            if not (instruction.documents and HEREDOC.match(word))
+        ]
         if any(
             _GIT_URL.match(path) for path in paths[:-1]
         ):  # buildah 1.28 would save the repository's web page
             raise Invalid(
-                f"{each.text}: a git repository as a source is not supported: clone it in a RUN step, or pass it as "
-                "an additional build context"
+                f"{instruction.text}: a git repository as a source is not supported: "
+                "clone it in a RUN step, or pass it as an additional build context"
             )
-        if len(paths) > 1 or not each.documents:
-            yield _copy_line(each.keyword, flags, paths, stage)
-        if each.documents:
+        if len(paths) > 1 or not instruction.documents:
+            yield _copy_line(instruction.keyword, flags, paths, stage)
+        if instruction.documents:
             texts = [
                 (d.name, expand_document(d.text, stage.variables) if d.expand else d.text)
-                for d in each.documents
+                for d in instruction.documents
             ]
             mode = [] if any(flag.startswith("--chmod=") for flag in flags) else ["--chmod=0644"]
             files = [add_file(name, text, self.files) for name, text in texts]
             yield _copy_line("COPY", [f"--from={CONTEXT}", *flags, *mode], [*files, *paths[-1:]], stage)
 
-    def _healthcheck(self, each: Instruction) -> str:
-        kept = [flag for flag in each.flags if not flag.startswith("--start-interval=")]
-        if kept == each.flags or require(self._inputs.options, Option("--healthcheck-start-interval")):
-            return each.text
+    def _healthcheck(self, instruction: Instruction) -> str:
+        kept = [flag for flag in instruction.flags if not flag.startswith("--start-interval=")]
+        if kept == instruction.flags or require(self._inputs.options, Option("--healthcheck-start-interval")):
+            return instruction.text
         self.warnings.append(
             "this node's buildah ignores HEALTHCHECK --start-interval: set start_interval in the service's healthcheck"
         )
-        return " ".join((each.keyword, *kept, each.arguments))
+        return " ".join((instruction.keyword, *kept, instruction.arguments))
 
 
 def _split(parsed: Sequence[Instruction]) -> Sequence[Sequence[Instruction]]:
     """Group the instructions into stages, each beginning with its FROM."""
     blocks: list[list[Instruction]] = []
-    for each in parsed:
-        if each.keyword == "FROM" and each.onbuild:
+    for instruction in parsed:
+        if instruction.keyword == "FROM" and instruction.onbuild:
             raise Invalid("FROM is not allowed as an ONBUILD trigger")
-        if each.keyword == "FROM":
-            blocks.append([each])
+        if instruction.keyword == "FROM":
+            blocks.append([instruction])
         elif blocks:
-            blocks[-1].append(each)
-        elif each.keyword != "ARG":
-            raise Invalid(f"{each.text}: only ARG may come before the Dockerfile's first FROM")
+            blocks[-1].append(instruction)
+        elif instruction.keyword != "ARG":
+            raise Invalid(f"{instruction.text}: only ARG may come before the Dockerfile's first FROM")
     if not blocks:
         raise Invalid("the Dockerfile cannot be empty: it needs a FROM instruction")
     return blocks
@@ -325,27 +336,27 @@ def _identifier(platform: str) -> str:
     return "PYSWARM_" + re.sub(r"\W", "_", platform).upper()
 
 
-def _assignments(each: Instruction, stage: Stage) -> str:
+def _assignments(instruction: Instruction, stage: Stage) -> str:
     """Translate ENV or LABEL. All values of one instruction see the variables as they were before it."""
-    words = each.words
+    words = instruction.words
     if "=" not in words[0] and len(words) > 1:
-        words = [f"{words[0]}={each.arguments[len(words[0]) :].strip()}"]
+        words = [f"{words[0]}={instruction.arguments[len(words[0]) :].strip()}"]
     if bare := [word for word in words if "=" not in word]:
-        raise Invalid(f"{each.text}: {bare[0]} has no value: write NAME=value")
+        raise Invalid(f"{instruction.text}: {bare[0]} has no value: write NAME=value")
     pairs = [
         (stage.expand(key), stage.expand(value)) for key, _, value in (word.partition("=") for word in words)
     ]
-    line = f"{each.keyword} {_pairs(stage, pairs)}"
-    for key, value in pairs if each.keyword == "ENV" else ():
+    line = f"{instruction.keyword} {_pairs(stage, pairs)}"
+    for key, value in pairs if instruction.keyword == "ENV" else ():
         stage.env[key] = value
         stage.arguments.pop(key, None)
     return line
 
 
-def _workdir(each: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
+def _workdir(instruction: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
     """Translate WORKDIR. buildah creates the directory only in the next step that makes a layer, and not always with
     the current user as its owner. Where that matters, an added COPY of an empty directory creates it."""
-    path = posixpath.join(stage.working_dir, stage.expand(each.rest))
+    path = posixpath.join(stage.working_dir, stage.expand(instruction.rest))
     stage.working_dir = "/" + posixpath.normpath(path).lstrip("/")
     yield f"WORKDIR {stage.quote(stage.working_dir)}"
     if stage.user not in ("", "0", "root"):
@@ -354,9 +365,9 @@ def _workdir(each: Instruction, stage: Stage, following: Instruction | None) -> 
         yield f"COPY --from={CONTEXT} {EMPTY} ./"
 
 
-def _is_plain_layer(each: Instruction) -> bool:
-    return each.keyword in ("RUN", "COPY", "ADD") and not any(
-        flag.startswith("--chown") for flag in each.flags
+def _is_plain_layer(instruction: Instruction) -> bool:
+    return instruction.keyword in ("RUN", "COPY", "ADD") and not any(
+        flag.startswith("--chown") for flag in instruction.flags
     )
 
 
@@ -372,8 +383,8 @@ def _json_list(text: str) -> Sequence[str] | None:
     return None
 
 
-def _paths(each: Instruction) -> Sequence[str]:
-    return _json_list(each.arguments) or each.words
+def _paths(instruction: Instruction) -> Sequence[str]:
+    return _json_list(instruction.arguments) or instruction.words
 
 
 def _copy_line(keyword: str, flags: Sequence[str], paths: Sequence[str], stage: Stage) -> str:
@@ -391,19 +402,21 @@ def _each_port(word: str) -> Sequence[str]:
     ]
 
 
-def _trigger(each: Instruction) -> str:
+def _trigger(instruction: Instruction) -> str:
     """Return an ONBUILD trigger as the image stores it."""
-    if not each.documents:
-        return each.text
-    if each.keyword != "RUN" or each.documents[0].text.startswith("#!"):
+    if not instruction.documents:
+        return instruction.text
+    if instruction.keyword != "RUN" or instruction.documents[0].text.startswith("#!"):
         raise Invalid(
-            f"ONBUILD {each.text}: here-documents are supported in ONBUILD only as shell scripts for RUN"
+            f"ONBUILD {instruction.text}: here-documents are supported in ONBUILD only as shell scripts for RUN"
         )
-    return " ".join(("RUN", *each.flags, one_line_script(each)))
+    return " ".join(("RUN", *instruction.flags, one_line_script(instruction)))
 
 
-def _summary(each: Instruction) -> str:
-    if not each.documents:
-        return each.text
-    script = " ".join(each.documents[0].text.split())
-    return f"{each.text} ({script if len(script) <= _SCRIPT_SHOWN else f'{script[:_SCRIPT_SHOWN]}...'})"
+def _summary(instruction: Instruction) -> str:
+    if not instruction.documents:
+        return instruction.text
+    script = " ".join(instruction.documents[0].text.split())
+    return (
+        f"{instruction.text} ({script if len(script) <= _SCRIPT_SHOWN else f'{script[:_SCRIPT_SHOWN]}...'})"
+    )

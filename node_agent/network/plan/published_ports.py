@@ -99,7 +99,9 @@ def servers6(
     address that a task's host-mode ports lead to, by its id."""
     found: list[Server] = []
     for task in tasks:
-        if not task.endpoint.ports or any(each.network_id not in tables for each in task.networks):
+        if not task.endpoint.ports or any(
+            attachment.network_id not in tables for attachment in task.networks
+        ):
             continue
         positions = [default_route(task, tables, v4=v4, published=True) for v4 in (True, False)]
         if positions[1] != default_route(task, tables, v4=False):
