@@ -5,14 +5,14 @@ import { cluster, nameOf } from "./cluster.js";
 import { confirm, form } from "./notices.js";
 import { imageOf, plural, stackOf } from "./parts.js";
 
-const at = (service, what) => `/api/services/${service.id}${what ? `/${what}` : ""}`;
+const urlOf = (service, action) => `/api/services/${service.id}${action ? `/${action}` : ""}`;
 
 export function scale(service) {
   const name = service.spec.name;
   const now = cluster.status("service", service.id).progress?.desired ?? 1;
   return form(`Scale ${name}`, [{ name: "replicas", label: "Replicas", type: "number", value: String(now), min: 0, max: 100000, required: true }], {
     yes: "Scale",
-    submit: (given) => posting(at(service, "scale"), ({ replicas }) => `Scaling ${name} to ${plural(replicas, "replica")}.`)({ replicas: Number(given.replicas) }),
+    submit: (values) => posting(urlOf(service, "scale"), ({ replicas }) => `Scaling ${name} to ${plural(replicas, "replica")}.`)({ replicas: Number(values.replicas) }),
   });
 }
 
@@ -20,32 +20,32 @@ export function updateImage(service) {
   return form(`Change the image of ${service.spec.name}`, [{ name: "image", label: "Image", value: imageOf(service).written, required: true }], {
     yes: "Update",
     text: "This starts a rolling update with the service's update settings.",
-    submit: posting(at(service, "image"), ({ image }) => `Updating ${service.spec.name} to ${image}.`),
+    submit: posting(urlOf(service, "image"), ({ image }) => `Updating ${service.spec.name} to ${image}.`),
   });
 }
 
 export async function restart(service) {
   const yes = await confirm(`Restart ${service.spec.name}?`, { text: "All its tasks are replaced in a rolling update.", yes: "Restart" });
-  if (yes) await act("POST", at(service, "restart"), {}, `Restarting ${service.spec.name}.`);
+  if (yes) await act("POST", urlOf(service, "restart"), {}, `Restarting ${service.spec.name}.`);
 }
 
 export async function rollBack(service) {
   const yes = await confirm(`Roll back ${service.spec.name}?`, { text: "This restores the image and settings from before its last change.", yes: "Roll back" });
-  if (yes) await act("POST", at(service, "rollback"), {}, `Rolling back ${service.spec.name}.`);
+  if (yes) await act("POST", urlOf(service, "rollback"), {}, `Rolling back ${service.spec.name}.`);
 }
 
-export const promote = (service) => act("POST", at(service, "promote"), {}, `Continuing the update of ${service.spec.name}.`);
+export const promote = (service) => act("POST", urlOf(service, "promote"), {}, `Continuing the update of ${service.spec.name}.`);
 
 export async function stop(service) {
   const yes = await confirm(`Stop ${service.spec.name}?`, { text: "Its tasks stop and are not replaced until you start the service again.", yes: "Stop", danger: true });
-  if (yes) await act("POST", at(service, "stop"), {}, `Stopping ${service.spec.name}.`);
+  if (yes) await act("POST", urlOf(service, "stop"), {}, `Stopping ${service.spec.name}.`);
 }
 
-export const start = (service) => act("POST", at(service, "start"), {}, `Starting ${service.spec.name}.`);
+export const start = (service) => act("POST", urlOf(service, "start"), {}, `Starting ${service.spec.name}.`);
 
 export async function remove(service) {
   const yes = await confirm(`Remove ${service.spec.name}?`, { text: "Its tasks are stopped. Named volumes keep their data.", yes: "Remove", danger: true });
-  return yes && act("DELETE", at(service), undefined, `Removing ${service.spec.name}.`);
+  return yes && act("DELETE", urlOf(service), undefined, `Removing ${service.spec.name}.`);
 }
 
 export async function removeStack(name, count) {

@@ -1,9 +1,9 @@
 // Requests to the web UI's server.
 
-import { fail, say } from "./notices.js";
+import { notify, notifyError } from "./notices.js";
 
 /** An error response; the message is the server's reason. */
-export class Failure extends Error {
+export class RequestError extends Error {
   constructor(message, status, more) {
     super(message);
     this.status = status;
@@ -11,36 +11,36 @@ export class Failure extends Error {
   }
 }
 
-/** Returns the JSON response. Throws a Failure. */
-export async function ask(method, path, body) {
+/** Returns the JSON response. Throws a RequestError. */
+export async function fetchJson(method, path, body) {
   const request = { method, headers: body === undefined ? {} : { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) };
-  const again = () => new Promise((resolve) => setTimeout(resolve, 300)).then(() => fetch(path, request));
+  const retry = () => new Promise((resolve) => setTimeout(resolve, 300)).then(() => fetch(path, request));
   let response;
   try {
-    response = await fetch(path, request).catch((error) => (method === "GET" ? again() : Promise.reject(error)));
+    response = await fetch(path, request).catch((error) => (method === "GET" ? retry() : Promise.reject(error)));
   } catch {
-    throw new Failure("The web UI's server is not responding. If you started it with `pyswarm ui`, check that it is still running.", 0, {});
+    throw new RequestError("The web UI's server is not responding. If you started it with `pyswarm ui`, check that it is still running.", 0, {});
   }
   const text = await response.text();
   let found = {};
   try {
     found = JSON.parse(text);
   } catch {
-    if (response.ok) throw new Failure("The server's response is not valid JSON.", response.status, {});
+    if (response.ok) throw new RequestError("The server's response is not valid JSON.", response.status, {});
   }
   if (response.ok) return found;
   if (response.status === 401) dispatchEvent(new CustomEvent("signedout", { detail: found }));
-  throw new Failure(found.error || response.statusText, response.status, found);
+  throw new RequestError(found.error || response.statusText, response.status, found);
 }
 
 /** Sends a request, then shows `done` or the error. Returns the response, or null on error. */
 export async function act(method, path, body, done) {
   try {
-    const found = await ask(method, path, body);
-    if (done) say(done);
+    const found = await fetchJson(method, path, body);
+    if (done) notify(done);
     return found;
   } catch (error) {
-    fail(error.message);
+    notifyError(error.message);
     return null;
   }
 }
@@ -48,8 +48,8 @@ export async function act(method, path, body, done) {
 /** Returns a `submit` function for `form`: it posts the values, merged with `more`, and then shows `done(values)`. */
 export function posting(path, done, more = {}) {
   return async (values) => {
-    await ask("POST", path, { ...values, ...more });
-    if (done) say(done(values));
+    await fetchJson("POST", path, { ...values, ...more });
+    if (done) notify(done(values));
   };
 }
 

@@ -23,11 +23,11 @@ function change({ action, kind, name, reason, fields }) {
     { class: `change ${state}`, key: `${kind}/${name}` },
     h("p", {}, h("span", { class: "sign", "aria-hidden": "true" }, sign), h("span", { class: "muted" }, `${action} ${kind} `), h("strong", { class: "break" }, name)),
     reason && h("p", { class: "muted small" }, reason),
-    fields.length > 0 && h("dl", {}, fields.map((field) => [h("dt", {}, field.path), h("dd", {}, field.old !== null && h("del", {}, worded(field.old)), field.new !== null && h("ins", {}, worded(field.new)))])),
+    fields.length > 0 && h("dl", {}, fields.map((field) => [h("dt", {}, field.path), h("dd", {}, field.old !== null && h("del", {}, formatValue(field.old)), field.new !== null && h("ins", {}, formatValue(field.new)))])),
   );
 }
 
-function worded(value) {
+function formatValue(value) {
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 

@@ -12,8 +12,8 @@ const clock = (minutesAgo) => new Date(Date.now() - minutesAgo * 60_000).toTimeS
 /** `values` has one value per minute, the newest last. A `limit` of 0 is not drawn. `show` formats a value. */
 export function chart(label, values, now, limit, show) {
   const all = [...values, now];
-  const most = Math.max(...all, 1e-9);
-  const top = limit ? Math.max(most, limit) * 1.08 : most * 1.25;
+  const highest = Math.max(...all, 1e-9);
+  const top = limit ? Math.max(highest, limit) * 1.08 : highest * 1.25;
   const x = (i) => WIDTH - (all.length - 1 - i) * (WIDTH / MINUTES);
   const y = (value) => HEIGHT - (value / top) * HEIGHT;
   const line = all.map((value, i) => `${i ? "L" : "M"}${x(i).toFixed(1)} ${y(value).toFixed(1)}`).join("");

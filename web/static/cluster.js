@@ -1,6 +1,6 @@
 // The browser's copy of the cluster's state: objects by kind and id, and their status.
 
-import { ask, socket } from "./api.js";
+import { fetchJson, socket } from "./api.js";
 
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is tried again
 
@@ -77,13 +77,13 @@ class State extends EventTarget {
   start() {
     this.#stream?.close();
     this.#stream = socket("/api/state", {
-      message: (message) => this.#take(message),
+      message: (message) => this.#handleMessage(message),
       closed: async (reason) => {
         this.live = false;
         this.lost = reason || "The web UI's server is not responding.";
-        this.#tell(new Set(["connection"]));
-        const out = await ask("GET", "/api/session").then(() => false, (error) => error.status === 401);
-        if (!out) setTimeout(() => this.start(), RETRY_DELAY);
+        this.#notify(new Set(["connection"]));
+        const signedOut = await fetchJson("GET", "/api/session").then(() => false, (error) => error.status === 401);
+        if (!signedOut) setTimeout(() => this.start(), RETRY_DELAY);
       },
     });
   }
@@ -93,7 +93,7 @@ class State extends EventTarget {
     this.#stream = null;
   }
 
-  #take(message) {
+  #handleMessage(message) {
     const kinds = new Set();
     this.skew = message.now - Date.now() / 1000;
     if (message.lost !== undefined) {
@@ -127,7 +127,7 @@ class State extends EventTarget {
       this.#touch(ref);
     }
     this.live = this.synced && !this.lost;
-    this.#tell(kinds);
+    this.#notify(kinds);
   }
 
   #put(kind, object) {
@@ -170,10 +170,10 @@ class State extends EventTarget {
 
   /** Notifies views of a change to data that is kept elsewhere, such as usage. */
   changed(kind) {
-    this.#tell(new Set([kind]));
+    this.#notify(new Set([kind]));
   }
 
-  #tell(kinds) {
+  #notify(kinds) {
     for (const kind of kinds) this.#touch(kind);
     this.dispatchEvent(new CustomEvent("change", { detail: { kinds } }));
   }

@@ -1,12 +1,12 @@
 // The Deploy view: edit or drop a Compose file, see its errors, preview the changes, and follow the deploy.
 
-import { act, ask, socket } from "./api.js";
+import { act, fetchJson, socket } from "./api.js";
 import { summary, waves } from "./changes.js";
 import { h } from "./dom.js";
-import { composeFile, content, dropped } from "./dropped.js";
+import { composeFile, content, readDropped } from "./dropped.js";
 import "./editor.js";
-import { confirm, fail } from "./notices.js";
-import { linkTo, sentence } from "./parts.js";
+import { confirm, notifyError } from "./notices.js";
+import { linkTo, withCode } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
@@ -28,14 +28,14 @@ customElements.define(
     #open = draft.main;
     #checked = { problems: [], warnings: [], missing: [], services: [] };
     #timer = 0;
-    #reading = false; // the server has not checked the current text yet
-    #asked = 0;
+    #checking = false; // the server has not checked the current text yet
+    #checks = 0;
     #plan = null;
     #busy = "";
     #done = null; // {actions, warnings, services}
     #progress = null;
     #stream = null;
-    #over = false;
+    #finished = false;
     #note = ""; // why the stack's deployed files are not shown
 
     opened() {
@@ -53,7 +53,7 @@ customElements.define(
       this.#open = draft.main;
       this.#changed();
       try {
-        const { main, files, ...deployed } = await ask("GET", `/api/stacks/${encodeURIComponent(stack)}/files?${new URLSearchParams({ revision })}`);
+        const { main, files, ...deployed } = await fetchJson("GET", `/api/stacks/${encodeURIComponent(stack)}/files?${new URLSearchParams({ revision })}`);
         if (draft.edited || draft.stack !== stack) return;
         Object.assign(draft, { main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, resolve: false });
         this.#open = main;
@@ -84,37 +84,37 @@ customElements.define(
     #changed() {
       this.#plan = this.#done = this.#progress = null;
       this.#stream?.close();
-      this.#reading = true;
+      this.#checking = true;
       clearTimeout(this.#timer);
       this.#timer = setTimeout(() => this.#check(), 250);
       this.update();
     }
 
     async #check() {
-      const asked = ++this.#asked;
+      const check = ++this.#checks;
       if (!draft.files.get(draft.main)) {
         this.#checked = { problems: [], warnings: [], missing: [], services: [] };
-        this.#reading = false;
+        this.#checking = false;
         return this.update();
       }
-      this.#reading = true;
+      this.#checking = true;
       try {
-        const found = await ask("POST", "/api/compose/check", this.#body);
-        if (asked !== this.#asked) return;
+        const found = await fetchJson("POST", "/api/compose/check", this.#body);
+        if (check !== this.#checks) return;
         this.#checked = found;
-        const there = found.missing.filter((name) => draft.pool.has(name) && !draft.files.has(name));
-        for (const name of there) draft.files.set(name, await content(draft.pool.get(name)));
-        if (there.length) return this.#check();
+        const available = found.missing.filter((name) => draft.pool.has(name) && !draft.files.has(name));
+        for (const name of available) draft.files.set(name, await content(draft.pool.get(name)));
+        if (available.length) return this.#check();
       } catch (error) {
-        if (asked === this.#asked) this.#checked = { problems: [{ line: 0, text: error.message }], warnings: [], missing: [], services: [] };
+        if (check === this.#checks) this.#checked = { problems: [{ line: 0, text: error.message }], warnings: [], missing: [], services: [] };
       }
-      if (asked === this.#asked) this.#reading = false;
+      if (check === this.#checks) this.#checking = false;
       this.update();
     }
 
     /** Adds dropped files. A dropped Compose file replaces the current one. */
-    async #take(transfer) {
-      const found = await dropped(transfer);
+    async #addFiles(transfer) {
+      const found = await readDropped(transfer);
       for (const [name, file] of found) draft.pool.set(name, file);
       const main = composeFile(found);
       draft.edited = true;
@@ -129,15 +129,15 @@ customElements.define(
           for (const [name, file] of found) draft.files.set(name, await content(file));
         }
       } catch (error) {
-        fail(`The file cannot be read: ${error.message}`);
+        notifyError(`The file cannot be read: ${error.message}`);
       }
       this.#changed();
     }
 
     // ------------------------------------------------------------------------------ the deploy
 
-    async #ask(what, path) {
-      this.#busy = what;
+    async #post(operation, path) {
+      this.#busy = operation;
       this.update();
       const found = await act("POST", path, this.#body);
       this.#busy = "";
@@ -145,21 +145,21 @@ customElements.define(
       return found;
     }
 
-    #show = async (event) => {
+    #preview = async (event) => {
       event.preventDefault();
       this.#done = this.#progress = null;
-      this.#plan = await this.#ask("plan", "/api/compose/plan");
+      this.#plan = await this.#post("plan", "/api/compose/plan");
       this.update();
       if (this.#plan) requestAnimationFrame(() => this.querySelector(".plan")?.scrollIntoView({ block: "nearest" }));
     };
 
     #deploy = async () => {
-      const done = await this.#ask("deploy", "/api/compose/deploy");
+      const done = await this.#post("deploy", "/api/compose/deploy");
       if (!done) return;
       draft.edited = false;
       if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
-      this.#over = !done.services.length;
+      this.#finished = !done.services.length;
       if (done.services.length) this.#follow(done.services);
       this.update();
     };
@@ -169,12 +169,12 @@ customElements.define(
       this.#stream = socket(`/api/progress?${query}`, {
         message: (message) => {
           this.#progress = message;
-          this.#over = Boolean(message.done || message.failed);
+          this.#finished = Boolean(message.done || message.failed);
           this.update();
         },
         closed: (reason) => {
-          if (!this.#over && this.isConnected) setTimeout(() => this.#follow(services), 1000);
-          if (reason) fail(reason);
+          if (!this.#finished && this.isConnected) setTimeout(() => this.#follow(services), 1000);
+          if (reason) notifyError(reason);
         },
       });
     }
@@ -185,21 +185,21 @@ customElements.define(
       const { problems, warnings } = this.#checked;
       const text = draft.files.get(this.#open) ?? "";
       const isText = typeof text === "string";
-      const here = (each) => each.line && each.file === this.#open;
+      const inOpenFile = (each) => each.line && each.file === this.#open;
       return h(
         "div",
-        { class: "columns", ondragover: (event) => event.preventDefault(), ondrop: (event) => (event.preventDefault(), this.#take(event.dataTransfer)) },
+        { class: "columns", ondragover: (event) => event.preventDefault(), ondrop: (event) => (event.preventDefault(), this.#addFiles(event.dataTransfer)) },
         h(
           "form",
-          { class: "stack", onsubmit: this.#show },
+          { class: "stack", onsubmit: this.#preview },
           h(
             "div",
             { class: "row" },
             h("h1", {}, "Deploy"),
             h("span", { class: "grow" }),
-            h("label", { class: "button" }, "Choose files", h("input", { type: "file", multiple: true, class: "visually-hidden", onchange: (event) => this.#take(event.target) })),
+            h("label", { class: "button" }, "Choose files", h("input", { type: "file", multiple: true, class: "visually-hidden", onchange: (event) => this.#addFiles(event.target) })),
           ),
-          h("p", { class: "muted", hidden: !this.#about }, sentence(this.#about)),
+          h("p", { class: "muted", hidden: !this.#description }, withCode(this.#description)),
           h(
             "div",
             { class: "sheet-of-file" },
@@ -210,33 +210,33 @@ customElements.define(
                 h(
                   "span",
                   { key: name, class: name === this.#open ? "tab open" : "tab" },
-                  h("button", { type: "button", "aria-pressed": String(name === this.#open), onclick: () => this.#look(name) }, name),
-                  name !== draft.main && h("button", { type: "button", class: "away", "aria-label": `Remove ${name}`, onclick: () => this.#leaveOut(name) }, "×"),
+                  h("button", { type: "button", "aria-pressed": String(name === this.#open), onclick: () => this.#openFile(name) }, name),
+                  name !== draft.main && h("button", { type: "button", class: "away", "aria-label": `Remove ${name}`, onclick: () => this.#removeFile(name) }, "×"),
                 ),
               ),
             ),
             isText
-              ? h("code-editor", { own: true, data: { text, problems: problems.filter(here), name: this.#open }, ontyped: (event) => this.#write(this.#open, event.detail) })
+              ? h("code-editor", { own: true, data: { text, problems: problems.filter(inOpenFile), name: this.#open }, ontyped: (event) => this.#write(this.#open, event.detail) })
               : h("p", { class: "muted binary" }, "This is a binary file."),
             isText && !text && h("p", { class: "muted empty" }, "Drop a Compose file or its folder here, write one, or ", h("button", { type: "button", class: "link", onclick: () => this.#write(this.#open, EXAMPLE) }, "start from an example"), "."),
           ),
-          this.#mistakes(problems, warnings),
+          this.#fileStatus(problems, warnings),
           h(
             "div",
             { class: "row" },
-            h("label", { class: "name" }, h("span", {}, "Stack"), h("input", { name: "stack", value: draft.stack, required: true, pattern: "[^'\\x22\\s]+", placeholder: "shop", autocomplete: "off", spellcheck: "false", oninput: (event) => this.#named(event.target.value) })),
+            h("label", { class: "name" }, h("span", {}, "Stack"), h("input", { name: "stack", value: draft.stack, required: true, pattern: "[^'\\x22\\s]+", placeholder: "shop", autocomplete: "off", spellcheck: "false", oninput: (event) => this.#setStackName(event.target.value) })),
             h("span", { class: "grow" }),
-            h("button", { class: this.#plan ? "button" : "button primary", disabled: !text || problems.length > 0 || this.#reading || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
+            h("button", { class: this.#plan ? "button" : "button primary", disabled: !text || problems.length > 0 || this.#checking || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
           ),
           this.#choice("prune", "Remove services that are no longer in the file (prune)"),
           this.#choice("resolve", "Resolve image tags to their latest digests"),
           this.#choice("atomic", "Roll the whole stack back if a service fails (atomic)"),
         ),
-        h("section", { class: "stack plan", "aria-live": "polite" }, this.#done ? this.#going() : this.#planned()),
+        h("section", { class: "stack plan", "aria-live": "polite" }, this.#done ? this.#progressView() : this.#planView()),
       );
     }
 
-    get #about() {
+    get #description() {
       if (!draft.deployed) return draft.edited ? "" : this.#note;
       if (draft.deployed.secrets.includes(this.#open)) return "The value of a secret is never shown. Leave this placeholder to keep it, or replace it with a new value.";
       const variables = Object.keys(draft.deployed.origin.variables);
@@ -247,24 +247,24 @@ customElements.define(
       return h("label", { class: "choice" }, h("input", { type: "checkbox", checked: draft[name], onchange: (event) => ((draft[name] = event.target.checked), this.#changed()) }), h("span", {}, text));
     }
 
-    #look(name) {
+    #openFile(name) {
       this.#open = name;
       this.update();
     }
 
-    #leaveOut(name) {
+    #removeFile(name) {
       draft.files.delete(name);
       draft.pool.delete(name);
       this.#open = draft.main;
       this.#changed();
     }
 
-    #named(name) {
+    #setStackName(name) {
       draft.stack = name;
       this.#changed();
     }
 
-    #mistakes(problems, warnings) {
+    #fileStatus(problems, warnings) {
       const { missing, services } = this.#checked;
       if (!draft.files.get(draft.main)) return null;
       const row = (each, kind) =>
@@ -277,18 +277,18 @@ customElements.define(
       return h(
         "div",
         { class: "stack file-status", role: "status" },
-        this.#reading && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Checking …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 error" : `${problems.length} errors`)) : h("p", {}, h("span", { class: "badge good" }, "The file is valid"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
+        this.#checking && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Checking …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 error" : `${problems.length} errors`)) : h("p", {}, h("span", { class: "badge good" }, "The file is valid"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
         (problems.length > 0 || warnings.length > 0) && h("ul", { class: "mistakes" }, problems.map((each) => row(each, "bad")), warnings.map((each) => row(each, "busy"))),
-        missing.length > 0 && h("p", {}, "Referenced files are missing: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#look(name)) }, `create ${name}`), " "]), "or drop them here."),
+        missing.length > 0 && h("p", {}, "Referenced files are missing: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#openFile(name)) }, `create ${name}`), " "]), "or drop them here."),
       );
     }
 
     #goto({ file, line, column }) {
-      this.#look(file);
+      this.#openFile(file);
       requestAnimationFrame(() => requestAnimationFrame(() => this.querySelector("code-editor")?.goto(line, column)));
     }
 
-    #planned() {
+    #planView() {
       const plan = this.#plan;
       if (!plan) return h("p", { class: "muted hint" }, "The preview appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
       const changes = summary(plan);
@@ -301,11 +301,11 @@ customElements.define(
       ];
     }
 
-    #going() {
+    #progressView() {
       const { actions, warnings } = this.#done;
       const { services = [], waiting = 0, done, failed } = this.#progress ?? {};
       return [
-        h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#over ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
+        h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#finished ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
         warnings.map((each) => h("p", { class: "warned" }, each)),
         h(
           "ul",

@@ -29,21 +29,21 @@ export function render(parent, wanted) {
   patchChildren(parent, flat([wanted], []));
 }
 
-const MADE_OF = Symbol("made of"); // on a DOM node: the description that it was rendered from
+const SOURCE = Symbol("made of"); // on a DOM node: the description that it was rendered from
 
 function patchChildren(parent, wanted) {
   const keyed = new Map();
   for (let node = parent.firstChild; node; node = node.nextSibling) {
-    const key = node[MADE_OF]?.key;
+    const key = node[SOURCE]?.key;
     if (key !== undefined) keyed.set(key, node);
   }
   const kept = new Set(wanted.map((value) => value.key));
   let cursor = parent.firstChild;
   for (const value of wanted) {
-    while (cursor && cursor[MADE_OF]?.key !== undefined && !kept.has(cursor[MADE_OF].key)) cursor = removed(cursor);
+    while (cursor && cursor[SOURCE]?.key !== undefined && !kept.has(cursor[SOURCE].key)) cursor = removeNode(cursor);
     let node = value.key !== undefined ? keyed.get(value.key) : cursor;
-    if (value.key === undefined) while (node && node[MADE_OF]?.key !== undefined) node = node.nextSibling;
-    if (node && fits(node, value)) {
+    if (value.key === undefined) while (node && node[SOURCE]?.key !== undefined) node = node.nextSibling;
+    if (node && canPatch(node, value)) {
       patch(node, value);
       if (value.key !== undefined) keyed.delete(value.key);
     } else {
@@ -52,18 +52,18 @@ function patchChildren(parent, wanted) {
     if (node === cursor) cursor = cursor.nextSibling;
     else parent.insertBefore(node, cursor);
   }
-  while (cursor) cursor = removed(cursor);
+  while (cursor) cursor = removeNode(cursor);
 }
 
 /** Removes a node and returns its next sibling. */
-function removed(node) {
+function removeNode(node) {
   const next = node.nextSibling;
   node.remove();
   return next;
 }
 
-function fits(node, value) {
-  const before = node[MADE_OF];
+function canPatch(node, value) {
+  const before = node[SOURCE];
   if (before === undefined) return false;
   if (typeof value !== "object") return typeof before !== "object";
   if (typeof before !== "object") return false;
@@ -73,17 +73,17 @@ function fits(node, value) {
 function create(value) {
   if (typeof value !== "object") {
     const node = document.createTextNode(value);
-    node[MADE_OF] = value;
+    node[SOURCE] = value;
     return node;
   }
   if (value.make) {
     value.made = value.make();
     const node = create(value.made);
-    node[MADE_OF] = value;
+    node[SOURCE] = value;
     return node;
   }
   const node = SVG_TAGS.has(value.tag) ? document.createElementNS(SVG, value.tag) : document.createElement(value.tag);
-  node[MADE_OF] = value;
+  node[SOURCE] = value;
   for (const name in value.props) set(node, name, undefined, value.props[name]);
   for (const child of value.children) node.appendChild(create(child));
   if (value.tag === "select" && value.props.value !== undefined) node.value = value.props.value;
@@ -91,9 +91,9 @@ function create(value) {
 }
 
 function patch(node, value) {
-  const before = node[MADE_OF];
+  const before = node[SOURCE];
   if (before === value) return;
-  node[MADE_OF] = value;
+  node[SOURCE] = value;
   if (typeof value !== "object") {
     if (before !== value) node.data = value;
     return;
@@ -104,7 +104,7 @@ function patch(node, value) {
       return;
     }
     value.made = value.make();
-    if (value.made.tag !== before.made.tag) throw new Error("what is cached keeps its tag");
+    if (value.made.tag !== before.made.tag) throw new Error("a cached element must keep its tag");
     change(node, before.made, value.made);
     return;
   }

@@ -1,10 +1,10 @@
 // The status of the domains. It is polled only while a view shows it and a service has a domain.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 
-const EVERY = 3000; // milliseconds
+const POLL_INTERVAL = 3000; // milliseconds
 
 let known = [];
 
@@ -15,14 +15,14 @@ export const domains = () => (hasDomains() ? known : []);
 
 /** Keeps `domains()` current, and announces it as the kind "domain". Returns a function that stops it. */
 export function followDomains() {
-  let asked = 0;
+  let lastPoll = 0;
   const poll = async () => {
-    if (!hasDomains() || Date.now() - asked < EVERY / 2) return;
-    asked = Date.now();
-    known = await ask("GET", "/api/domains").catch(() => known); // main.js reports a lost connection
+    if (!hasDomains() || Date.now() - lastPoll < POLL_INTERVAL / 2) return;
+    lastPoll = Date.now();
+    known = await fetchJson("GET", "/api/domains").catch(() => known); // main.js reports a lost connection
     cluster.changed("domain");
   };
-  const timer = setInterval(poll, EVERY);
+  const timer = setInterval(poll, POLL_INTERVAL);
   const changed = (event) => event.detail.kinds.has("service") && poll();
   cluster.addEventListener("change", changed);
   poll();

@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { domainLink, domains, followDomains, hasDomains } from "./domain-status.js";
 import { icon } from "./icons.js";
 import { confirm } from "./notices.js";
-import { badge, empty, plural, sentence } from "./parts.js";
+import { badge, empty, plural, withCode } from "./parts.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
 
@@ -32,7 +32,7 @@ customElements.define(
       const found = domains();
       return [
         h("div", { class: "row title" }, h("h1", {}, "Domains")),
-        cluster.synced && !hasDomains() && empty("No service has a domain yet.", h("p", { class: "muted" }, sentence("Add `x-pyswarm: {domains: [shop.example.com]}` to a service to serve it over HTTPS from every node."))),
+        cluster.synced && !hasDomains() && empty("No service has a domain yet.", h("p", { class: "muted" }, withCode("Add `x-pyswarm: {domains: [shop.example.com]}` to a service to serve it over HTTPS from every node."))),
         h("div", { class: "stack" }, found.filter((each) => each.needs_attention).map(problem), found.length > 0 && list(found)),
       ];
     }
@@ -40,7 +40,7 @@ customElements.define(
 );
 
 function problem(domain) {
-  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "todo" }, sentence(domain.remedy))];
+  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "todo" }, withCode(domain.remedy))];
   return h("div", { class: "trouble", key: domain.address }, icon("warn"), h("div", { class: "grow" }, text));
 }
 

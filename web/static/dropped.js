@@ -1,10 +1,10 @@
 // Reads dropped or chosen files, including whole folders.
 
-const MOST = 2_000;
-const LEFT_OUT = new Set([".git", "node_modules", ".venv", "__pycache__"]);
+const MAX_FILES = 2_000;
+const IGNORED = new Set([".git", "node_modules", ".venv", "__pycache__"]);
 
 /** Returns the files of a drop or an `<input type="file">`, by their path relative to the Compose file. */
-export async function dropped(transfer) {
+export async function readDropped(transfer) {
   const found = new Map();
   const entries = [...(transfer.items ?? [])].map((item) => item.webkitGetAsEntry?.()).filter(Boolean);
   if (!entries.length) for (const file of transfer.files) found.set(file.webkitRelativePath.split("/").slice(1).join("/") || file.name, file);
@@ -14,7 +14,7 @@ export async function dropped(transfer) {
 }
 
 async function walk(entry, folder, found) {
-  if (found.size >= MOST || LEFT_OUT.has(entry.name)) return;
+  if (found.size >= MAX_FILES || IGNORED.has(entry.name)) return;
   if (entry.isFile) {
     const file = await new Promise((resolve, reject) => entry.file(resolve, reject));
     found.set(entry.fullPath.slice(folder.length), file);
@@ -22,9 +22,9 @@ async function walk(entry, folder, found) {
   }
   const reader = entry.createReader();
   for (;;) {
-    const some = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-    if (!some.length) return;
-    for (const each of some) await walk(each, folder, found);
+    const batch = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+    if (!batch.length) return;
+    for (const each of batch) await walk(each, folder, found);
   }
 }
 

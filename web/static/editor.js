@@ -3,7 +3,7 @@
 import { h, render } from "./dom.js";
 
 const ROW = 20; // pixels, as in deploy.css
-const MORE = 10; // extra lines drawn above and below the visible ones
+const OVERSCAN = 10; // extra lines drawn above and below the visible ones
 const TOKENS = /(?<comment>(?:^|\s)#.*$)|(?<key>(?<=^[\s-]*)(?:"[^"]*"|'[^']*'|[^\s#'"][^:#]*?)(?=:(?:\s|$)))|(?<variable>\$\{[^}]*\}|\$[A-Za-z_]\w*)|(?<text>"(?:[^"\\]|\\.)*"|'[^']*')|(?<word>(?<=[:\s[,])(?:true|false|null|-?\d[\d.]*)(?=[\s,\]}]|$))/g;
 
 class CodeEditor extends HTMLElement {
@@ -12,10 +12,10 @@ class CodeEditor extends HTMLElement {
   #lines = [""];
   #problems = new Map();
   #frame = 0;
-  #soon = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
-  #size = new ResizeObserver(this.#soon);
+  #scheduleDraw = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
+  #size = new ResizeObserver(this.#scheduleDraw);
 
-  /** `{text, problems, name, lines}`. Problems are `{line, column, text}`; `lines` turns on YAML highlighting. */
+  /** `{text, problems, name}`. Problems are `{line, column, text}`. */
   set data({ text, problems, name }) {
     this.#area.setAttribute("aria-label", name);
     if (this.#area.value !== text) this.#area.value = text;
@@ -36,7 +36,7 @@ class CodeEditor extends HTMLElement {
       this.dispatchEvent(new CustomEvent("typed", { detail: this.#area.value }));
     });
     this.#area.addEventListener("keydown", (event) => this.#key(event));
-    this.addEventListener("scroll", this.#soon);
+    this.addEventListener("scroll", this.#scheduleDraw);
     this.#size.observe(this);
   }
 
@@ -66,27 +66,27 @@ class CodeEditor extends HTMLElement {
 
   #measure() {
     this.#lines = this.#area.value.split("\n");
-    const longest = this.#lines.reduce((most, each) => Math.max(most, each.length), 0);
+    const longest = this.#lines.reduce((max, each) => Math.max(max, each.length), 0);
     this.style.setProperty("--lines", this.#lines.length);
     this.style.setProperty("--columns", longest + 2);
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   #draw() {
     this.#frame = 0;
-    const first = Math.max(0, Math.floor(this.scrollTop / ROW) - MORE);
-    const last = Math.min(this.#lines.length, Math.ceil((this.scrollTop + this.clientHeight) / ROW) + MORE);
+    const first = Math.max(0, Math.floor(this.scrollTop / ROW) - OVERSCAN);
+    const last = Math.min(this.#lines.length, Math.ceil((this.scrollTop + this.clientHeight) / ROW) + OVERSCAN);
     render(
       this.#shown,
       this.#lines.slice(first, last).map((text, i) => {
         const number = first + i + 1;
-        const wrong = this.#problems.get(number) ?? [];
+        const errors = this.#problems.get(number) ?? [];
         return h(
           "div",
-          { key: number, class: wrong.length ? "wrong" : undefined, style: { top: `${(number - 1) * ROW}px` } },
+          { key: number, class: errors.length ? "wrong" : undefined, style: { top: `${(number - 1) * ROW}px` } },
           h("span", { class: "number" }, String(number)),
-          text.length < 2_000 ? coloured(text) : text,
-          wrong.length > 0 && h("span", { class: "inline-error" }, wrong.map((each) => each.text).join(" · ")),
+          text.length < 2_000 ? highlight(text) : text,
+          errors.length > 0 && h("span", { class: "inline-error" }, errors.map((each) => each.text).join(" · ")),
         );
       }),
     );
@@ -95,7 +95,7 @@ class CodeEditor extends HTMLElement {
 
 customElements.define("code-editor", CodeEditor);
 
-function coloured(text) {
+function highlight(text) {
   const found = [];
   let from = 0;
   for (const match of text.matchAll(TOKENS)) {

@@ -7,7 +7,7 @@ import { linkTo } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
-const MOST = 20_000; // events that are kept
+const MAX_EVENTS = 20_000; // events that are kept
 const STEP = 200; // rows shown initially, and added by each click
 const RETRY_DELAY = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
@@ -20,10 +20,10 @@ customElements.define(
     #events = []; // oldest first
     #stream = null;
     #rows = STEP;
-    #lost = "";
-    #read = false;
+    #connectionError = "";
+    #loaded = false;
     #timer = 0;
-    #typing = 0;
+    #searchTimer = 0;
 
     opened() {
       this.#follow();
@@ -38,24 +38,24 @@ customElements.define(
       let first = true; // each connection starts with the full history
       this.#stream = socket("/api/events", {
         opened: () => {
-          this.#lost = "";
-          setTimeout(() => ((this.#read = true), this.update()), 1000);
+          this.#connectionError = "";
+          setTimeout(() => ((this.#loaded = true), this.update()), 1000);
         },
         message: ({ events }) => {
-          this.#events = (first ? [] : this.#events).concat(events).slice(-MOST);
+          this.#events = (first ? [] : this.#events).concat(events).slice(-MAX_EVENTS);
           first = false;
-          this.#read = true;
+          this.#loaded = true;
           this.update();
         },
         closed: (reason) => {
-          this.#lost = reason || "The connection was lost.";
+          this.#connectionError = reason || "The connection was lost.";
           this.#timer = setTimeout(() => this.#follow(), RETRY_DELAY);
           this.update();
         },
       });
     }
 
-    #with(changes) {
+    #setQuery(changes) {
       const query = new URLSearchParams(this.route.query);
       for (const [name, value] of Object.entries(changes)) {
         query.delete(name);
@@ -65,18 +65,18 @@ customElements.define(
       go(`/events?${query}`, { replace: true });
     }
 
-    #passing() {
+    #filtered() {
       const { query } = this.route;
       const [kind, find, of] = [query.get("kind"), (query.get("find") ?? "").toLowerCase(), query.get("of")];
-      const [trouble, people] = [query.has("trouble"), query.has("people")];
+      const [problemsOnly, byUsers] = [query.has("trouble"), query.has("people")];
       const named = of && (cluster.named("service", of) ?? cluster.named("node", of))?.id;
       const found = [];
       let more = false;
       for (let i = this.#events.length - 1; i >= 0; i--) {
         const event = this.#events[i];
         if (kind && event.kind !== kind) continue;
-        if (trouble && event.tone !== "bad") continue;
-        if (people && !event.by) continue;
+        if (problemsOnly && event.tone !== "bad") continue;
+        if (byUsers && !event.by) continue;
         if (of && ![event.id, event.name, ...event.about].some((each) => each && (each === of || each === named))) continue;
         if (find && !`${event.name} ${event.said} ${event.by}`.toLowerCase().includes(find)) continue;
         if (found.length === this.#rows) {
@@ -90,7 +90,7 @@ customElements.define(
 
     render() {
       const { query } = this.route;
-      const { found, more } = this.#passing();
+      const { found, more } = this.#filtered();
       const days = new Map();
       for (const event of found) {
         const day = DAY.format(event.time * 1000);
@@ -98,7 +98,7 @@ customElements.define(
         days.get(day).push(event);
       }
       const choice = (name, text) =>
-        h("button", { class: "button", "aria-pressed": String(query.has(name)), onclick: () => this.#with({ [name]: query.has(name) ? "" : "1" }) }, text);
+        h("button", { class: "button", "aria-pressed": String(query.has(name)), onclick: () => this.#setQuery({ [name]: query.has(name) ? "" : "1" }) }, text);
       return h(
         "div",
         { class: "stack" },
@@ -106,28 +106,28 @@ customElements.define(
           "div",
           { class: "row" },
           h("h1", {}, "Events"),
-          h("label", { class: "grow seek" }, h("span", { class: "visually-hidden" }, "Search the events"), h("input", { type: "search", placeholder: "Search", value: query.get("find") ?? "", oninput: this.#typed })),
+          h("label", { class: "grow seek" }, h("span", { class: "visually-hidden" }, "Search the events"), h("input", { type: "search", placeholder: "Search", value: query.get("find") ?? "", oninput: this.#onSearchInput })),
           h(
             "label",
             {},
             h("span", { class: "visually-hidden" }, "Type"),
-            h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#with({ kind: event.target.value }) }, h("option", { value: "" }, "All types"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
+            h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#setQuery({ kind: event.target.value }) }, h("option", { value: "" }, "All types"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
           ),
           choice("trouble", "Problems"),
           choice("people", "By users"),
         ),
-        query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#with({ of: "" }) }, "Show all")),
-        this.#lost && h("p", { class: "muted", role: "status" }, `${this.#lost} Retrying …`),
+        query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#setQuery({ of: "" }) }, "Show all")),
+        this.#connectionError && h("p", { class: "muted", role: "status" }, `${this.#connectionError} Retrying …`),
         [...days].map(([day, events]) => h("section", { key: day, class: "day" }, h("h2", {}, day), h("ol", {}, events.map(row)))),
-        !found.length && h("p", { class: "muted" }, !this.#read ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events since the current leader was elected."),
+        !found.length && h("p", { class: "muted" }, !this.#loaded ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events since the current leader was elected."),
         more && h("button", { class: "button", onclick: () => ((this.#rows += STEP), this.update()) }, "Show older events"),
       );
     }
 
-    #typed = (event) => {
-      clearTimeout(this.#typing);
+    #onSearchInput = (event) => {
+      clearTimeout(this.#searchTimer);
       const find = event.target.value;
-      this.#typing = setTimeout(() => this.#with({ find }), 150);
+      this.#searchTimer = setTimeout(() => this.#setQuery({ find }), 150);
     };
   },
 );

@@ -6,7 +6,7 @@ import { go } from "./router.js";
 import { may } from "./session.js";
 import { views } from "./views.js";
 
-const MOST = 40;
+const MAX_RESULTS = 40;
 const KINDS = [
   ["service", "Service", (o) => `/services/${encodeURIComponent(o.spec.name)}`],
   ["node", "Node", (o) => `/nodes/${encodeURIComponent(nameOf(o))}`],
@@ -17,7 +17,7 @@ const KINDS = [
   ["config", "Config", (o) => `/secrets?name=${encodeURIComponent(o.spec.name)}`],
 ];
 
-function* everything() {
+function* candidates() {
   for (const view of views) if (view.menu && may(view.needs ?? "viewer")) yield { kind: "Go to", name: view.title, href: view.path };
   for (const stack of stackNames()) yield { kind: "Stack", name: stack, href: `/stacks/${encodeURIComponent(stack)}` };
   for (const [kind, word, href] of KINDS) {
@@ -38,7 +38,7 @@ export function stackNames() {
 }
 
 /** Scores a match; 0 is none. A match at the start of the name or of a word scores higher. */
-function fit(text, words) {
+function matchScore(text, words) {
   const name = text.toLowerCase();
   let score = 1;
   for (const word of words) {
@@ -52,11 +52,11 @@ function fit(text, words) {
 function matches(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const found = [];
-  for (const each of everything()) {
-    const score = words.length ? fit(`${each.name} ${each.kind}`, words) : each.kind === "Go to" ? 1 : 0;
+  for (const each of candidates()) {
+    const score = words.length ? matchScore(`${each.name} ${each.kind}`, words) : each.kind === "Go to" ? 1 : 0;
     if (score) found.push({ ...each, score });
   }
-  return found.sort((a, b) => b.score - a.score).slice(0, MOST);
+  return found.sort((a, b) => b.score - a.score).slice(0, MAX_RESULTS);
 }
 
 let open = false;
@@ -70,7 +70,7 @@ export function find() {
   let text = "";
   let chosen = 0;
   let found = matches("");
-  const take = (each) => {
+  const choose = (each) => {
     box.close();
     if (each) go(each.href);
   };
@@ -94,7 +94,7 @@ export function find() {
         found.map((each, i) =>
           h(
             "li",
-            { id: `found-${i}`, role: "option", "aria-selected": String(i === chosen), onclick: () => take(each) },
+            { id: `found-${i}`, role: "option", "aria-selected": String(i === chosen), onclick: () => choose(each) },
             h("span", {}, each.name),
             h("small", {}, each.more ? `${each.kind} on ${each.more}` : each.kind),
           ),
@@ -117,7 +117,7 @@ export function find() {
       draw();
       event.preventDefault();
     } else if (event.key === "Enter") {
-      take(found[chosen]);
+      choose(found[chosen]);
       event.preventDefault();
     }
   });

@@ -6,23 +6,23 @@ import { badge, conditionOfService, linkTo, shortName } from "./parts.js";
 
 const WIDTH = 190;
 const HEIGHT = 58;
-const ACROSS = 62;
-const DOWN = 16;
-const WORDS = { service_healthy: "healthy", service_completed_successfully: "completed", service_started: "started" };
+const COLUMN_GAP = 62;
+const ROW_GAP = 16;
+const CONDITION_LABELS = { service_healthy: "healthy", service_completed_successfully: "completed", service_started: "started" };
 
 /** Returns null if no service has a dependency. */
 export function graph(services) {
   const byName = new Map(services.map((each) => [each.spec.name, each]));
   const edges = services.flatMap((to) => (to.spec.depends_on ?? []).filter((dep) => byName.has(dep.service)).map((dep) => ({ from: byName.get(dep.service), to, how: dep.condition ?? "service_started" })));
   if (edges.length === 0) return null;
-  const places = arrange(services, edges);
-  const drawn = edges.filter((edge) => !edges.some((first) => first.from === edge.from && first.to !== edge.to && leads(first.to, edge.to, edges, new Set())));
-  const columns = Math.max(...[...places.values()].map((place) => place.column)) + 1;
-  const rows = Math.max(...[...places.values()].map((place) => place.row)) + 1;
-  const width = columns * WIDTH + (columns - 1) * ACROSS;
-  const height = rows * HEIGHT + (rows - 1) * DOWN;
-  const x = (service) => places.get(service).column * (WIDTH + ACROSS);
-  const y = (service) => places.get(service).row * (HEIGHT + DOWN);
+  const positions = arrange(services, edges);
+  const drawn = edges.filter((edge) => !edges.some((first) => first.from === edge.from && first.to !== edge.to && hasPath(first.to, edge.to, edges, new Set())));
+  const columns = Math.max(...[...positions.values()].map((position) => position.column)) + 1;
+  const rows = Math.max(...[...positions.values()].map((position) => position.row)) + 1;
+  const width = columns * WIDTH + (columns - 1) * COLUMN_GAP;
+  const height = rows * HEIGHT + (rows - 1) * ROW_GAP;
+  const x = (service) => positions.get(service).column * (WIDTH + COLUMN_GAP);
+  const y = (service) => positions.get(service).row * (HEIGHT + ROW_GAP);
   return h(
     "div",
     { class: "scroll", tabindex: "0", role: "group", "aria-label": "Dependencies" },
@@ -34,7 +34,7 @@ export function graph(services) {
         { viewBox: `0 0 ${width} ${height}`, "aria-hidden": "true" },
         drawn.map(({ from, to, how }) => {
           const [x1, y1, x2, y2] = [x(from) + WIDTH, y(from) + HEIGHT / 2, x(to), y(to) + HEIGHT / 2];
-          const bend = ACROSS / 2;
+          const bend = COLUMN_GAP / 2;
           return h("path", { key: `${from.id} ${to.id}`, class: how, d: `M${x1} ${y1}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2 - 7} ${y2}M${x2 - 7} ${y2 - 4}l6 4l-6 4` });
         }),
       ),
@@ -46,7 +46,7 @@ export function graph(services) {
             class: `box ${conditionOfService(service).tone}`,
             href: linkTo.service(service),
             style: { left: `${x(service)}px`, top: `${y(service)}px` },
-            title: (service.spec.depends_on ?? []).map((dep) => `depends on ${dep.service} (${WORDS[dep.condition] ?? "started"})`).join("\n") || undefined,
+            title: (service.spec.depends_on ?? []).map((dep) => `depends on ${dep.service} (${CONDITION_LABELS[dep.condition] ?? "started"})`).join("\n") || undefined,
           },
           h("strong", { class: "cut" }, shortName(service)),
           badge(conditionOfService(service)),
@@ -57,37 +57,37 @@ export function graph(services) {
 }
 
 /** Returns whether `to` depends on `from` indirectly, which makes a direct edge redundant. */
-function leads(from, to, edges, seen) {
+function hasPath(from, to, edges, seen) {
   if (from === to) return true;
   if (seen.has(from)) return false;
   seen.add(from);
-  return edges.some((edge) => edge.from === from && leads(edge.to, to, edges, seen));
+  return edges.some((edge) => edge.from === from && hasPath(edge.to, to, edges, seen));
 }
 
 /** Returns each service's column and row. Rows follow those of its dependencies, so that few edges cross. */
 function arrange(services, edges) {
   const depth = new Map();
-  const below = (service, seen) => {
+  const depthOf = (service, seen) => {
     if (depth.has(service)) return depth.get(service);
     if (seen.has(service)) return 0; // a cycle, which deploys reject
     seen.add(service);
-    const found = edges.filter((edge) => edge.to === service).map((edge) => below(edge.from, seen) + 1);
+    const found = edges.filter((edge) => edge.to === service).map((edge) => depthOf(edge.from, seen) + 1);
     depth.set(service, Math.max(0, ...found));
     return depth.get(service);
   };
-  for (const service of services) below(service, new Set());
-  const places = new Map();
+  for (const service of services) depthOf(service, new Set());
+  const positions = new Map();
   const columns = Math.max(...depth.values()) + 1;
   for (let column = 0; column < columns; column++) {
     const weight = (service) => {
-      const rows = edges.filter((edge) => edge.to === service && places.has(edge.from)).map((edge) => places.get(edge.from).row);
+      const rows = edges.filter((edge) => edge.to === service && positions.has(edge.from)).map((edge) => positions.get(edge.from).row);
       return rows.length ? rows.reduce((a, b) => a + b) / rows.length : 99;
     };
     services
       .filter((service) => depth.get(service) === column)
       .map((service) => [weight(service), service])
       .sort(([a, one], [b, other]) => a - b || cluster.all("service").indexOf(one) - cluster.all("service").indexOf(other))
-      .forEach(([, service], row) => places.set(service, { column, row }));
+      .forEach(([, service], row) => positions.set(service, { column, row }));
   }
-  return places;
+  return positions;
 }

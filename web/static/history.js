@@ -1,11 +1,11 @@
 // The History view: a stack's revisions, what each one changed, and rolling back to one after seeing the plan.
 
-import { act, ask } from "./api.js";
+import { act, fetchJson } from "./api.js";
 import { fileDiffs, summary, waves } from "./changes.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { say } from "./notices.js";
-import { badge, empty, linkTo, sentence, since } from "./parts.js";
+import { notify } from "./notices.js";
+import { badge, empty, linkTo, since, withCode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -69,7 +69,7 @@ customElements.define(
     async #load() {
       const stack = this.#stack;
       try {
-        const found = stack ? await ask("GET", this.#api) : { revisions: [] };
+        const found = stack ? await fetchJson("GET", this.#api) : { revisions: [] };
         if (stack !== this.#stack) return;
         this.#history = { stack, ...found };
         this.#error = "";
@@ -86,12 +86,12 @@ customElements.define(
     async #loadChanges() {
       const chosen = this.#chosen;
       if (!chosen?.number) return;
-      const what = this.#rollingBack ? `rollback?current=${this.#history.current}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
-      const path = `${this.#api}/${chosen.number}/${what}`;
+      const endpoint = this.#rollingBack ? `rollback?current=${this.#history.current}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
+      const path = `${this.#api}/${chosen.number}/${endpoint}`;
       if (path === this.#changes.path && !this.#changes.error) return;
       const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
       try {
-        changes.found = await ask("GET", path);
+        changes.found = await fetchJson("GET", path);
         changes.error = "";
       } catch (error) {
         changes.error = error.message;
@@ -104,7 +104,7 @@ customElements.define(
       this.update();
       const done = await act("POST", `${this.#api}/${number}/rollback`, {}, `Rolling ${this.#stack} back to revision ${number}.`);
       this.#busy = false;
-      for (const warning of done?.warnings ?? []) say(warning);
+      for (const warning of done?.warnings ?? []) notify(warning);
       if (done) go(this.#link());
       this.update();
     }
@@ -153,7 +153,7 @@ customElements.define(
       if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
       if (!chosen.number) return h("section", { class: "card stack", "aria-label": "Changes" }, h("h2", {}, nameOf(chosen)), h("p", {}, "This commit could not be deployed. The stack was not changed."), h("pre", { class: "error-text" }, chosen.error));
       const { found, error } = this.#changes;
-      const changes = error ? h("p", { class: "refused" }, sentence(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
+      const changes = error ? h("p", { class: "refused" }, withCode(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
       return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
     }
 
@@ -186,7 +186,7 @@ customElements.define(
         ),
         chosen.error && h("p", { class: "refused" }, chosen.error, !chosen.applied && ". No service was changed."),
         chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),
-        chosen.rollback_refusal && h("p", { class: "warned" }, "It was not rolled back: ", sentence(chosen.rollback_refusal)),
+        chosen.rollback_refusal && h("p", { class: "warned" }, "It was not rolled back: ", withCode(chosen.rollback_refusal)),
         chosen.output && h("figure", { class: "file-diff", key: "output" }, h("figcaption", {}, "Last log lines"), h("pre", {}, chosen.output)),
         others.length > 0 &&
           from !== undefined &&

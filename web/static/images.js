@@ -1,11 +1,11 @@
 // The Images view: the images of each node, and the builds that are running.
 
-import { act, ask, socket } from "./api.js";
+import { act, fetchJson, socket } from "./api.js";
 import { buildCard, pollBuilds } from "./builds.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { confirm, fail, form, say } from "./notices.js";
+import { confirm, form, notify, notifyError } from "./notices.js";
 import { elapsed, empty, plural, since, size, stateOfNode } from "./parts.js";
 import { go } from "./router.js";
 import { may } from "./session.js";
@@ -37,7 +37,7 @@ customElements.define(
     async #load(node) {
       if (this.#nodeId !== node.id) this.#images = null;
       this.#nodeId = node.id;
-      const found = await ask("GET", `/api/nodes/${node.id}/images`).catch((error) => error);
+      const found = await fetchJson("GET", `/api/nodes/${node.id}/images`).catch((error) => error);
       if (this.#nodeId !== node.id) return;
       [this.#images, this.#error] = found instanceof Error ? [null, found.message] : [found.sort((a, b) => byName(label(a), label(b))), ""];
       this.update();
@@ -114,7 +114,7 @@ customElements.define(
     async #prune(node) {
       if (!(await confirm(`Prune images on ${nameOf(node)}?`, { text: "This removes the untagged images that no container uses.", yes: "Prune", danger: true }))) return;
       const found = await act("POST", `/api/nodes/${node.id}/images/prune`, {});
-      if (found) say(`Freed ${size(found.reclaimed)}.`);
+      if (found) notify(`Freed ${size(found.reclaimed)}.`);
       this.#load(node);
     }
 
@@ -125,12 +125,12 @@ customElements.define(
       const stream = socket(`/api/nodes/${node.id}/images/pull?${new URLSearchParams(given)}`, {
         message: (message) => {
           done = Boolean(message.done);
-          if (done) say(message.newer ? `Pulled ${given.image}.` : `${given.image} is up to date.`);
+          if (done) notify(message.newer ? `Pulled ${given.image}.` : `${given.image} is up to date.`);
           else this.#pull.step = message.step;
           this.update();
         },
         closed: (reason) => {
-          if (!done) fail(reason || `The pull of ${given.image} was interrupted.`);
+          if (!done) notifyError(reason || `The pull of ${given.image} was interrupted.`);
           this.#pull = null;
           this.#load(cluster.get("node", this.#nodeId) ?? node);
         },

@@ -1,10 +1,10 @@
 // <last-lines task="ID">: the last log lines of a task that has stopped.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { h, render } from "./dom.js";
 import { plain } from "./logtext.js";
 
-const SHOWN = 5;
+const MAX_LINES = 5;
 
 customElements.define(
   "last-lines",
@@ -12,9 +12,9 @@ customElements.define(
     static observedAttributes = ["task"];
 
     async attributeChangedCallback(_name, _previous, task) {
-      const { lines } = await ask("GET", `/api/tasks/${task}/last-lines`).catch(() => ({ lines: [] }));
+      const { lines } = await fetchJson("GET", `/api/tasks/${task}/last-lines`).catch(() => ({ lines: [] }));
       if (task !== this.getAttribute("task")) return;
-      render(this, lines.length > 0 && [h("p", { class: "small muted" }, "Last log lines"), h("pre", {}, lines.slice(-SHOWN).map(plain).join("\n"))]);
+      render(this, lines.length > 0 && [h("p", { class: "small muted" }, "Last log lines"), h("pre", {}, lines.slice(-MAX_LINES).map(plain).join("\n"))]);
     }
   },
 );

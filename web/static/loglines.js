@@ -1,13 +1,13 @@
 // A virtual list of log lines: only the visible ones are in the document.
 
 import { h, render } from "./dom.js";
-import { dialog, say } from "./notices.js";
+import { dialog, notify } from "./notices.js";
 import { LEVELS, pieces, readable } from "./logtext.js";
 import { matcher } from "./logstream.js";
 
 const ROW = 20; // pixels, as in logs.css
-const MORE = 15; // extra rows drawn above and below the visible ones
-const CALM = 80; // the minimum milliseconds between redraws for new lines
+const OVERSCAN = 15; // extra rows drawn above and below the visible ones
+const REDRAW_INTERVAL = 80; // the minimum milliseconds between redraws for new lines
 
 export class LogLines extends HTMLElement {
   #stream = null;
@@ -20,28 +20,28 @@ export class LogLines extends HTMLElement {
   #top = null; // {line, offset}: the line at the top edge, which stays in place when lines are added or dropped
   #chosen = null;
   #older = null;
-  #soon = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
+  #scheduleDraw = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
   #timer = 0;
-  #came = () => {
+  #onNewLines = () => {
     this.#timer ||= setTimeout(() => {
       this.#timer = 0;
-      this.#soon();
-    }, CALM);
+      this.#scheduleDraw();
+    }, REDRAW_INTERVAL);
   };
-  #size = new ResizeObserver(this.#soon);
+  #size = new ResizeObserver(this.#scheduleDraw);
 
   /** `{stream, find, one}`. With `one`, all lines are from one task, so its name is hidden. */
   set data({ stream, find, one }) {
     this.#find = matcher(find);
     this.classList.toggle("one", one);
     if (stream !== this.#stream) {
-      this.#stream?.removeEventListener("change", this.#came);
+      this.#stream?.removeEventListener("change", this.#onNewLines);
       this.#stream = stream;
       this.#following = true;
       this.#top = this.#chosen = this.#older = null;
-      stream.addEventListener("change", this.#came);
+      stream.addEventListener("change", this.#onNewLines);
     }
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   connectedCallback() {
@@ -62,7 +62,7 @@ export class LogLines extends HTMLElement {
   }
 
   disconnectedCallback() {
-    this.#stream?.removeEventListener("change", this.#came);
+    this.#stream?.removeEventListener("change", this.#onNewLines);
     this.#size.disconnect();
     clearTimeout(this.#timer);
     cancelAnimationFrame(this.#frame);
@@ -73,7 +73,7 @@ export class LogLines extends HTMLElement {
     this.#following = true;
     this.#stream.reading = false;
     this.#stream.taken(0);
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   /** Scrolls a line to the middle. */
@@ -83,7 +83,7 @@ export class LogLines extends HTMLElement {
     this.#following = false;
     this.#chosen = line;
     this.#top = { line, offset: -Math.round(this.clientHeight / 2) };
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   get following() {
@@ -101,7 +101,7 @@ export class LogLines extends HTMLElement {
     }
     const at = Math.floor(this.scrollTop / ROW);
     this.#top = following || !shown.length ? null : { line: shown[Math.min(at, shown.length - 1)], offset: this.scrollTop - at * ROW };
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   #draw() {
@@ -116,8 +116,8 @@ export class LogLines extends HTMLElement {
       const at = shown.indexOf(this.#top.line);
       if (at >= 0 && Math.abs(this.scrollTop - at * ROW - this.#top.offset) >= 1) this.scrollTop = at * ROW + this.#top.offset;
     }
-    const first = Math.max(0, Math.floor(this.scrollTop / ROW) - MORE);
-    const last = Math.min(shown.length, Math.ceil((this.scrollTop + height) / ROW) + MORE);
+    const first = Math.max(0, Math.floor(this.scrollTop / ROW) - OVERSCAN);
+    const last = Math.min(shown.length, Math.ceil((this.scrollTop + height) / ROW) + OVERSCAN);
     this.#rows.style.transform = `translateY(${first * ROW}px)`;
     render(
       this.#rows,
@@ -143,19 +143,19 @@ export class LogLines extends HTMLElement {
 
   #object(json) {
     const [message, ...rest] = readable(json);
-    return [this.#marked(message), rest.map(([name, value]) => [" ", h("span", { class: "name" }, `${name}=`), this.#marked(value)])];
+    return [this.#highlight(message), rest.map(([name, value]) => [" ", h("span", { class: "name" }, `${name}=`), this.#highlight(value)])];
   }
 
   #colours(text) {
     return pieces(text).map((piece) =>
       piece.class || piece.color || piece.ground
-        ? h("span", { class: piece.class || undefined, style: { ...(piece.color && { color: piece.color }), ...(piece.ground && { "background-color": piece.ground }) } }, this.#marked(piece.text))
-        : this.#marked(piece.text),
+        ? h("span", { class: piece.class || undefined, style: { ...(piece.color && { color: piece.color }), ...(piece.ground && { "background-color": piece.ground }) } }, this.#highlight(piece.text))
+        : this.#highlight(piece.text),
     );
   }
 
   /** Returns the text with the search's matches highlighted. */
-  #marked(text) {
+  #highlight(text) {
     if (!this.#find) return text;
     const found = [];
     let from = 0;
@@ -174,20 +174,20 @@ export class LogLines extends HTMLElement {
     if (event.key === "Enter" && this.#chosen) this.#open(this.#chosen);
     if (!step || !shown.length) return;
     event.preventDefault();
-    const seen = Math.min(shown.length - 1, Math.floor((this.scrollTop + this.clientHeight) / ROW) - 1);
-    const at = this.#chosen ? shown.indexOf(this.#chosen) + step : seen;
+    const lastVisible = Math.min(shown.length - 1, Math.floor((this.scrollTop + this.clientHeight) / ROW) - 1);
+    const at = this.#chosen ? shown.indexOf(this.#chosen) + step : lastVisible;
     this.#chosen = shown[Math.max(0, Math.min(shown.length - 1, at))];
     const top = shown.indexOf(this.#chosen) * ROW;
     if (top < this.scrollTop) this.scrollTop = top;
     else if (top + ROW > this.scrollTop + this.clientHeight) this.scrollTop = top + ROW - this.clientHeight;
-    this.#soon();
+    this.#scheduleDraw();
   }
 
   /** Shows a whole line in a dialog. */
   async #open(line) {
     if (!line) return;
     this.#chosen = line;
-    this.#soon();
+    this.#scheduleDraw();
     const text = line.json ? JSON.stringify(line.json, null, 2) : line.plain;
     const around = await dialog(`${nameOf(line.task)}, ${new Date(line.time / 1000).toLocaleString()}`, (close) => [
       h("pre", { class: "whole" }, text),
@@ -196,7 +196,7 @@ export class LogLines extends HTMLElement {
         { class: "row end" },
         h("a", { class: "button quiet", href: `/tasks/${encodeURIComponent(line.task.id)}`, onclick: () => close() }, "Show task"),
         this.#find && h("button", { class: "button quiet", onclick: () => close(true) }, "Show surrounding lines"),
-        h("button", { class: "button", onclick: () => navigator.clipboard.writeText(text).then(() => say("Copied.")) }, "Copy"),
+        h("button", { class: "button", onclick: () => navigator.clipboard.writeText(text).then(() => notify("Copied.")) }, "Copy"),
         h("button", { class: "button primary", onclick: () => close() }, "Close"),
       ),
     ], { wide: true });

@@ -14,7 +14,7 @@ customElements.define(
   class extends View {
     watches = ["service"];
     #stream = null;
-    #asked = "";
+    #source = "";
     #timer = 0;
     #changed = () => {
       this.#timer ||= setTimeout(() => {
@@ -24,7 +24,7 @@ customElements.define(
     };
 
     opened() {
-      this.#ask();
+      this.#openStream();
     }
 
     closed() {
@@ -34,19 +34,19 @@ customElements.define(
 
     routeChanged(route) {
       this.route = route;
-      this.#ask();
+      this.#openStream();
       this.update();
     }
 
     /** Opens a stream for the source in the URL. If only the filter has changed, the current stream is kept. */
-    #ask() {
+    #openStream() {
       const { query } = this.route;
-      const asked = JSON.stringify([this.#of, query.get("at")]);
-      if (asked !== this.#asked) {
-        this.#asked = asked;
+      const source = JSON.stringify([this.#sources, query.get("at")]);
+      if (source !== this.#source) {
+        this.#source = source;
         this.#stream?.removeEventListener("change", this.#changed);
         this.#stream?.close();
-        this.#stream = new LogStream(this.#of, { ...this.#filter, at: Date.parse(query.get("at")) / 1000 || 0 });
+        this.#stream = new LogStream(this.#sources, { ...this.#filter, at: Date.parse(query.get("at")) / 1000 || 0 });
         this.#stream.addEventListener("change", this.#changed);
       } else {
         this.#stream.filter(this.#filter.find, this.#filter.level);
@@ -58,12 +58,12 @@ customElements.define(
     }
 
     /** The sources: `?of=NAME`, or the equivalent `?service=`, `?task=` and `?stack=`. */
-    get #of() {
+    get #sources() {
       return ["of", "service", "task", "stack"].flatMap((name) => this.route.query.getAll(name));
     }
 
     /** Changes query parameters of the current URL. */
-    #with(changes) {
+    #setQuery(changes) {
       const query = new URLSearchParams(this.route.query);
       if ("of" in changes) for (const name of ["service", "task", "stack"]) query.delete(name);
       for (const [name, value] of Object.entries(changes)) {
@@ -80,19 +80,19 @@ customElements.define(
     render() {
       const stream = this.#stream;
       const { find, level } = this.#filter;
-      const of = this.#of;
+      const of = this.#sources;
       const one = of.length === 1 && new Set(stream.shown.slice(-50).map((line) => line.task.id)).size === 1 && cluster.get("task", of[0]) !== undefined;
       return [
         h(
           "div",
           { class: "row bar" },
           h("h1", {}, "Logs"),
-          h("label", { class: "of" }, h("span", { class: "visually-hidden" }, "Source"), this.#whose(of)),
+          h("label", { class: "of" }, h("span", { class: "visually-hidden" }, "Source"), this.#sourceSelect(of)),
           h(
             "label",
             { class: "grow seek" },
             h("span", { class: "visually-hidden" }, "Search the logs"),
-            h("input", { type: "search", placeholder: "Search: text or /regex/", value: find, spellcheck: "false", oninput: this.#typed }),
+            h("input", { type: "search", placeholder: "Search: text or /regex/", value: find, spellcheck: "false", oninput: this.#onSearchInput }),
           ),
           h(
             "label",
@@ -100,7 +100,7 @@ customElements.define(
             h("span", { class: "visually-hidden" }, "Level"),
             h(
               "select",
-              { value: String(level), onchange: (event) => this.#with({ level: event.target.value === "0" ? "" : event.target.value }) },
+              { value: String(level), onchange: (event) => this.#setQuery({ level: event.target.value === "0" ? "" : event.target.value }) },
               [["0", "All levels"], ["1", "Info and above"], ["2", "Warnings and errors"], ["3", "Errors"]].map(([value, text]) => h("option", { value }, text)),
             ),
           ),
@@ -108,7 +108,7 @@ customElements.define(
             "label",
             { class: "at" },
             h("span", { class: "visually-hidden" }, "Show lines before this time"),
-            h("input", { type: "datetime-local", step: 1, value: this.route.query.get("at") ?? "", onchange: (event) => this.#with({ at: event.target.value }) }),
+            h("input", { type: "datetime-local", step: 1, value: this.route.query.get("at") ?? "", onchange: (event) => this.#setQuery({ at: event.target.value }) }),
           ),
           h("button", { class: "button", "aria-pressed": String(stream.paused), disabled: stream.state !== "live", onclick: () => stream.pause(!stream.paused) }, stream.paused ? "Resume" : "Pause"),
           h("a", { class: "button", href: stream.file, download: "" }, "Download"),
@@ -118,15 +118,15 @@ customElements.define(
         h(
           "div",
           { class: "pane" },
-          h("log-lines", { own: true, data: { stream, find, one }, onfollowed: this.#changed, onaround: this.#around }),
-          !stream.shown.length && h("p", { class: "none muted" }, this.#nothing()),
-          this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#newest }, "Jump to the newest lines"),
+          h("log-lines", { own: true, data: { stream, find, one }, onfollowed: this.#changed, onaround: this.#showSurrounding }),
+          !stream.shown.length && h("p", { class: "none muted" }, this.#emptyText()),
+          this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#showNewest }, "Jump to the newest lines"),
         ),
         h("p", { class: "row state small muted", role: "status" }, this.#state()),
       ];
     }
 
-    #whose(of) {
+    #sourceSelect(of) {
       const services = cluster.all("service");
       const stacks = [...new Set(services.map((each) => each.spec.labels?.[STACK]).filter(Boolean))].sort();
       const names = new Set([...stacks, ...services.map(nameOf)]);
@@ -138,7 +138,7 @@ customElements.define(
       const chosen = of.length === 1 ? of[0] : of.join("\n");
       return h(
         "select",
-        { value: chosen, onchange: (event) => this.#with({ of: event.target.value.split("\n"), at: "" }) },
+        { value: chosen, onchange: (event) => this.#setQuery({ of: event.target.value.split("\n"), at: "" }) },
         h("option", { value: "" }, "All services"),
         chosen && !names.has(chosen) && h("option", { value: chosen, key: "chosen" }, of.map(named).join(", ")),
         stacks.length > 0 && h("optgroup", { label: "Stacks", key: "stacks" }, stacks.map(option)),
@@ -146,26 +146,26 @@ customElements.define(
       );
     }
 
-    #typing = 0;
-    #typed = (event) => {
-      clearTimeout(this.#typing);
+    #searchTimer = 0;
+    #onSearchInput = (event) => {
+      clearTimeout(this.#searchTimer);
       const find = event.target.value;
-      this.#typing = setTimeout(() => this.#with({ find }), 150);
+      this.#searchTimer = setTimeout(() => this.#setQuery({ find }), 150);
     };
 
-    #newest = () => {
+    #showNewest = () => {
       if (this.#stream.state !== "past") return this.#lines.end();
-      this.#asked = "";
-      if (this.route.query.has("at")) this.#with({ at: "" });
+      this.#source = "";
+      if (this.route.query.has("at")) this.#setQuery({ at: "" });
       else this.routeChanged(this.route);
     };
 
-    #around = (event) => {
-      this.#with({ find: "", level: "" });
+    #showSurrounding = (event) => {
+      this.#setQuery({ find: "", level: "" });
       requestAnimationFrame(() => this.#lines.show(event.detail));
     };
 
-    #nothing() {
+    #emptyText() {
       const stream = this.#stream;
       if (stream.state === "broken") return stream.reason;
       if (stream.loading || stream.state === "loading") return "Loading …";
@@ -176,14 +176,14 @@ customElements.define(
     #state() {
       const stream = this.#stream;
       const count = `${stream.shown.length.toLocaleString()} lines`;
-      const words = {
+      const labels = {
         loading: "Loading …",
         live: stream.paused ? "Paused" : stream.held ? "Paused until you scroll to the end" : "Live",
         past: "Showing older lines only",
         broken: `${stream.reason} Retrying …`,
       };
       const late = stream.state === "live" && !stream.paused && stream.late > 3 && `${Math.round(stream.late)} s behind`;
-      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad" }[stream.state] ?? ""}` }, words[stream.state]), count, late && ` · ${late}`, stream.loading && " · loading older lines …"];
+      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad" }[stream.state] ?? ""}` }, labels[stream.state]), count, late && ` · ${late}`, stream.loading && " · loading older lines …"];
     }
   },
 );

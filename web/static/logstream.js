@@ -1,6 +1,6 @@
 // The loaded log lines: pages of history and the live stream, within a memory limit.
 
-import { ask, socket } from "./api.js";
+import { fetchJson, socket } from "./api.js";
 import { fields, level, plain } from "./logtext.js";
 
 const MAX_LINES = 50_000; // lines
@@ -65,27 +65,27 @@ export class LogStream extends EventTarget {
   paused = false;
   reading = false; // the user is reading older lines, so they must not be dropped
   late = 0; // seconds of lag when lines arrive faster than they can be processed
-  #of;
+  #sources;
   #at; // show only lines before this time; 0 for no limit
   #find = "";
   #matcher = null;
   #level = 0;
-  #filters = 0; // counts changes of the filter
+  #filterVersion = 0; // counts changes of the filter
   #before = null; // the cursor for the next page of history; null at the start of the logs
   #sparse = null; // {count, before}: the first `count` lines were loaded with a filter, so there are gaps between them
-  #text = 0;
+  #characters = 0;
   #socket = null;
-  #owed = 0; // batches not yet acknowledged
+  #unacknowledged = 0; // batches not yet acknowledged
   #timer = 0;
   #closed = false;
 
   /** `of` has names of services, tasks and stacks; [] means all. With `at` (seconds), only earlier lines are loaded. */
   constructor(of, { find = "", level = 0, at = 0 } = {}) {
     super();
-    this.#of = of;
+    this.#sources = of;
     this.#at = at;
-    this.#look(find, level);
-    this.#begin(at);
+    this.#setFilter(find, level);
+    this.#start(at);
   }
 
   close() {
@@ -105,20 +105,20 @@ export class LogStream extends EventTarget {
   }
 
   get #full() {
-    return this.lines.length >= MAX_LINES || this.#text >= MAX_TEXT;
+    return this.lines.length >= MAX_LINES || this.#characters >= MAX_TEXT;
   }
 
   /** The URL for downloading these logs. */
   get file() {
-    return this.#address("/api/logs/file", { find: this.#text_to_find, until: this.#at });
+    return this.#address("/api/logs/file", { find: this.#plainSearch, until: this.#at });
   }
 
-  get #text_to_find() {
+  get #plainSearch() {
     return this.#matcher && !this.#find.startsWith("/") ? this.#find : "";
   }
 
   #address(path, more) {
-    const query = new URLSearchParams(this.#of.map((each) => ["of", each]));
+    const query = new URLSearchParams(this.#sources.map((each) => ["of", each]));
     for (const [name, value] of Object.entries(more)) if (value) query.set(name, value);
     return `${path}?${query}`;
   }
@@ -128,8 +128,8 @@ export class LogStream extends EventTarget {
   /** Shows only lines that match `find` and have at least this level. */
   filter(find, level) {
     if (find === this.#find && level === this.#level) return;
-    this.#look(find, level);
-    this.#filters++;
+    this.#setFilter(find, level);
+    this.#filterVersion++;
     if (this.#sparse) {
       this.#before = this.#sparse.before;
       this.lines.splice(0, this.#sparse.count);
@@ -137,10 +137,10 @@ export class LogStream extends EventTarget {
     }
     this.shown = this.lines.filter((line) => this.#passes(line));
     this.lost = 0;
-    this.#tell();
+    this.#notify();
   }
 
-  #look(find, level) {
+  #setFilter(find, level) {
     this.#find = find;
     this.#matcher = matcher(find);
     this.#level = level;
@@ -154,64 +154,64 @@ export class LogStream extends EventTarget {
   pause(paused) {
     this.paused = paused;
     this.taken(0);
-    this.#tell();
+    this.#notify();
   }
 
   // ---------------------------------------------------------------------------------- history
 
-  async #begin(at) {
-    const found = await this.#ask(at);
+  async #start(at) {
+    const found = await this.#fetchPage(at);
     if (!found) return;
     this.#before = found.before;
     this.#add(reader()(found));
-    if (at) this.#become("past");
+    if (at) this.#setState("past");
     else this.#follow({ seconds: 10, tail: 10_000 });
   }
 
   /** Loads the next page of history. */
   async older() {
     if (this.loading || this.#before === null || this.#closed) return;
-    const find = this.#text_to_find;
+    const find = this.#plainSearch;
     const from = this.#before;
-    const filters = this.#filters;
-    const found = await this.#ask(from, find);
+    const filters = this.#filterVersion;
+    const found = await this.#fetchPage(from, find);
     if (!found) return;
-    if (filters !== this.#filters) return this.#tell(); // this page is for the previous filter: the list asks again
+    if (filters !== this.#filterVersion) return this.#notify(); // this page is for the previous filter: the list asks again
     this.#before = found.before;
     const lines = reader()(found);
     if (find) this.#sparse = { count: (this.#sparse?.count ?? 0) + lines.length, before: this.#sparse?.before ?? from };
-    for (const line of lines) this.#text += line.text.length;
+    for (const line of lines) this.#characters += line.text.length;
     this.lines = lines.concat(this.lines);
     this.shown = lines.filter((line) => this.#passes(line)).concat(this.shown);
-    if (this.#full) this.#forgetNewest();
-    this.#tell();
+    if (this.#full) this.#dropNewest();
+    this.#notify();
   }
 
-  async #ask(before, find = "") {
+  async #fetchPage(before, find = "") {
     this.loading = true;
-    this.#tell();
+    this.#notify();
     try {
-      const found = await ask("GET", this.#address("/api/logs", { before, find }));
+      const found = await fetchJson("GET", this.#address("/api/logs", { before, find }));
       this.#warn(found.warnings);
       return this.#closed ? null : found;
     } catch (error) {
       if (this.#closed) return null;
-      this.#become("broken", error.message);
-      if (!this.lines.length && (!error.status || error.status >= 500)) this.#timer = setTimeout(() => this.#begin(before), RETRY_DELAY);
+      this.#setState("broken", error.message);
+      if (!this.lines.length && (!error.status || error.status >= 500)) this.#timer = setTimeout(() => this.#start(before), RETRY_DELAY);
       return null;
     } finally {
       this.loading = false;
     }
   }
 
-  #forgetNewest() {
+  #dropNewest() {
     let left = this.lines.length;
-    for (let text = this.#text; left > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; text -= this.lines[left].text.length) left--;
+    for (let text = this.#characters; left > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; text -= this.lines[left].text.length) left--;
     const gone = this.lines.splice(left);
-    for (const line of gone) this.#text -= line.text.length;
+    for (const line of gone) this.#characters -= line.text.length;
     while (this.shown.length && gone.length && this.shown.at(-1).time >= gone[0].time) this.shown.pop();
     this.#socket?.close();
-    this.#become("past");
+    this.#setState("past");
   }
 
   // ---------------------------------------------------------------------------------- live stream
@@ -224,9 +224,9 @@ export class LogStream extends EventTarget {
     const known = new Map();
     for (let i = this.lines.length - 1; i >= 0 && this.lines[i].time >= (since - 1) * SECOND; i--) count(known, this.lines[i], 1);
     const read = reader();
-    this.#owed = 0;
+    this.#unacknowledged = 0;
     this.#socket = socket(this.#address("/api/logs/follow", { since, tail }), {
-      opened: () => this.#become("live"),
+      opened: () => this.#setState("live"),
       message: (message) => {
         this.#warn(message.warnings);
         const lines = read(message).filter((line) => line.time > border && !(known.size && count(known, line, -1)));
@@ -234,10 +234,10 @@ export class LogStream extends EventTarget {
         this.#add(lines);
         this.late = message.rows.length >= FULL && this.lines.length ? Date.now() / 1000 - this.lines.at(-1).time / SECOND : 0;
         this.taken(1);
-        this.#tell();
+        this.#notify();
       },
       closed: (reason) => {
-        this.#become("broken", reason || "The connection was lost.");
+        this.#setState("broken", reason || "The connection was lost.");
         this.#timer = setTimeout(() => this.#follow({ seconds: 5 }), RETRY_DELAY);
       },
     });
@@ -245,26 +245,26 @@ export class LogStream extends EventTarget {
 
   /** Acknowledges batches, which lets the server send more. */
   taken(batches) {
-    this.#owed += batches;
+    this.#unacknowledged += batches;
     if (this.held) return;
-    for (; this.#owed > 0; this.#owed--) this.#socket?.send("{}");
+    for (; this.#unacknowledged > 0; this.#unacknowledged--) this.#socket?.send("{}");
   }
 
   /** Inserts lines by time, because lines from different nodes arrive slightly out of order. */
-  #add(fresh) {
-    if (!fresh.length) return;
-    for (const line of fresh) this.#text += line.text.length;
-    merge(this.lines, fresh);
-    merge(this.shown, fresh.filter((line) => this.#passes(line)));
-    if (this.#full && !this.reading) this.#forgetOldest();
+  #add(incoming) {
+    if (!incoming.length) return;
+    for (const line of incoming) this.#characters += line.text.length;
+    merge(this.lines, incoming);
+    merge(this.shown, incoming.filter((line) => this.#passes(line)));
+    if (this.#full && !this.reading) this.#dropOldest();
   }
 
-  #forgetOldest() {
-    let most = 0;
-    for (let text = this.#text; this.lines.length - most > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; most++) text -= this.lines[most].text.length;
-    while (most < this.lines.length && this.lines[most].time === this.lines[most - 1].time) most++;
-    const gone = this.lines.splice(0, most);
-    for (const line of gone) this.#text -= line.text.length;
+  #dropOldest() {
+    let dropCount = 0;
+    for (let text = this.#characters; this.lines.length - dropCount > MAX_LINES - DROPPED_LINES || text > KEPT_TEXT; dropCount++) text -= this.lines[dropCount].text.length;
+    while (dropCount < this.lines.length && this.lines[dropCount].time === this.lines[dropCount - 1].time) dropCount++;
+    const gone = this.lines.splice(0, dropCount);
+    for (const line of gone) this.#characters -= line.text.length;
     const left = this.lines[0]?.time ?? Infinity;
     let shown = 0;
     while (shown < this.shown.length && this.shown[shown].time < left) shown++;
@@ -278,13 +278,13 @@ export class LogStream extends EventTarget {
     for (const each of warnings) if (!this.warnings.includes(each)) this.warnings.push(each);
   }
 
-  #become(state, reason = "") {
+  #setState(state, reason = "") {
     this.state = state;
     this.reason = reason;
-    this.#tell();
+    this.#notify();
   }
 
-  #tell() {
+  #notify() {
     this.dispatchEvent(new Event("change"));
   }
 }

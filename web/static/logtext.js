@@ -15,21 +15,21 @@ export function pieces(text) {
   const last = text.includes("\r") ? text.slice(text.lastIndexOf("\r") + 1) : text;
   if (!/[\x00-\x1f\x7f]/.test(last)) return [{ text: last, ...NONE }];
   const found = [];
-  let look = { on: new Set(), color: "", ground: "" };
+  let style = { on: new Set(), color: "", ground: "" };
   let from = 0;
   const add = (to) => {
-    if (to > from) found.push({ text: last.slice(from, to), ...shown(look) });
+    if (to > from) found.push({ text: last.slice(from, to), ...toAttributes(style) });
   };
   for (const escape of last.matchAll(ESCAPES)) {
     add(escape.index);
     from = escape.index + escape[0].length;
-    if (escape[2] === "m") look = turned(look, escape[1].split(/[;:]/).map(Number));
+    if (escape[2] === "m") style = applySgr(style, escape[1].split(/[;:]/).map(Number));
   }
   add(last.length);
   return found;
 }
 
-function shown({ on, color, ground }) {
+function toAttributes({ on, color, ground }) {
   if (ground.startsWith("#") && !color.startsWith("#")) color = isLight(ground) ? "#000000" : "#ffffff"; // an RGB value, not a colour of the theme
   const names = [...on].map((each) => `sgr-${each}`);
   if (color && !color.startsWith("#")) names.push(`ink-${color}`);
@@ -38,32 +38,32 @@ function shown({ on, color, ground }) {
 }
 
 const STYLES = { 1: "bold", 2: "faint", 3: "italic", 4: "underline", 7: "turned", 9: "struck" };
-const ENDS = { 22: ["bold", "faint"], 23: ["italic"], 24: ["underline"], 27: ["turned"], 29: ["struck"] };
+const RESETS = { 22: ["bold", "faint"], 23: ["italic"], 24: ["underline"], 27: ["turned"], 29: ["struck"] };
 
 /** Applies an SGR escape sequence (ECMA-48) to a style. */
-function turned(before, codes) {
-  const look = { on: new Set(before.on), color: before.color, ground: before.ground };
+function applySgr(before, codes) {
+  const style = { on: new Set(before.on), color: before.color, ground: before.ground };
   for (let i = 0; i < codes.length; i++) {
     const code = codes[i];
-    if (code === 0) return turned({ on: new Set(), color: "", ground: "" }, codes.slice(i + 1));
-    if (STYLES[code]) look.on.add(STYLES[code]);
-    else if (ENDS[code]) ENDS[code].forEach((each) => look.on.delete(each));
-    else if (code === 39) look.color = "";
-    else if (code === 49) look.ground = "";
+    if (code === 0) return applySgr({ on: new Set(), color: "", ground: "" }, codes.slice(i + 1));
+    if (STYLES[code]) style.on.add(STYLES[code]);
+    else if (RESETS[code]) RESETS[code].forEach((each) => style.on.delete(each));
+    else if (code === 39) style.color = "";
+    else if (code === 49) style.ground = "";
     else if (code === 38 || code === 48) {
-      const [color, used] = named(codes.slice(i + 1));
-      look[code === 38 ? "color" : "ground"] = color;
+      const [color, used] = extendedColor(codes.slice(i + 1));
+      style[code === 38 ? "color" : "ground"] = color;
       i += used;
-    } else if (code >= 30 && code <= 37) look.color = String(code - 30);
-    else if (code >= 90 && code <= 97) look.color = String(code - 82);
-    else if (code >= 40 && code <= 47) look.ground = String(code - 40);
-    else if (code >= 100 && code <= 107) look.ground = String(code - 92);
+    } else if (code >= 30 && code <= 37) style.color = String(code - 30);
+    else if (code >= 90 && code <= 97) style.color = String(code - 82);
+    else if (code >= 40 && code <= 47) style.ground = String(code - 40);
+    else if (code >= 100 && code <= 107) style.ground = String(code - 92);
   }
-  return look;
+  return style;
 }
 
 /** Returns a 256-colour or true-colour value, and the number of parameters that it used. */
-function named([kind, ...codes]) {
+function extendedColor([kind, ...codes]) {
   if (kind === 2) return [hex(codes.slice(0, 3)), 4];
   if (kind !== 5) return ["", 1];
   const code = codes[0] ?? 0;
@@ -86,14 +86,14 @@ function hex(parts) {
 
 export const LEVELS = ["debug", "info", "warning", "error"];
 
-const WORDS = {
+const LEVEL_BY_NAME = {
   trace: 0, debug: 0, dbg: 0, verbose: 0, fine: 0,
   info: 1, information: 1, informational: 1, notice: 1, log: 1,
   warn: 2, warning: 2, wrn: 2,
   error: 3, err: 3, fatal: 3, critical: 3, crit: 3, panic: 3, alert: 3, emerg: 3, emergency: 3, severe: 3,
 };
-const NAMED = /\b(?:level|lvl|severity)=["']?([a-z]+)/i;
-const SPELT = /(?:^|[\s[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC|ALERT|EMERG|SEVERE)(?=$|[\s\]):|,"])/;
+const KEY_VALUE_LEVEL = /\b(?:level|lvl|severity)=["']?([a-z]+)/i;
+const UPPERCASE_LEVEL = /(?:^|[\s[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC|ALERT|EMERG|SEVERE)(?=$|[\s\]):|,"])/;
 const BRACKETED = /[[<](trace|debug|info|notice|warn|warning|error|err|crit|critical|alert|emerg|fatal)[\]>]/i;
 const LETTER = /^([IWEF])\d{4} \d\d:\d\d:\d\d/; // the format of glog and Kubernetes
 
@@ -102,11 +102,11 @@ export function level(text, json) {
   if (json) {
     const given = json.level ?? json.severity ?? json.lvl ?? json.levelname ?? json["log.level"] ?? json["@l"];
     if (typeof given === "number") return given >= 50 ? 3 : given >= 40 ? 2 : given >= 30 ? 1 : 0; // the numeric levels of pino and bunyan
-    return WORDS[String(given ?? "").toLowerCase()] ?? -1;
+    return LEVEL_BY_NAME[String(given ?? "").toLowerCase()] ?? -1;
   }
   const start = text.length > 200 ? text.slice(0, 200) : text;
-  const found = NAMED.exec(start) ?? SPELT.exec(start) ?? BRACKETED.exec(start);
-  if (found) return WORDS[found[1].toLowerCase()] ?? -1;
+  const found = KEY_VALUE_LEVEL.exec(start) ?? UPPERCASE_LEVEL.exec(start) ?? BRACKETED.exec(start);
+  if (found) return LEVEL_BY_NAME[found[1].toLowerCase()] ?? -1;
   const letter = LETTER.exec(start);
   return letter ? { I: 1, W: 2, E: 3, F: 3 }[letter[1]] : -1;
 }
@@ -122,11 +122,11 @@ export function fields(text) {
 }
 
 const MESSAGES = ["message", "msg", "@m", "event", "text"];
-const KNOWN = new Set(["level", "severity", "lvl", "levelname", "log.level", "@l", "time", "timestamp", "ts", "@timestamp", "@t"]);
+const COLUMN_FIELDS = new Set(["level", "severity", "lvl", "levelname", "log.level", "@l", "time", "timestamp", "ts", "@timestamp", "@t"]);
 
 /** Returns `[message, [name, value], ...]` for a JSON line, without the level and time, which have their own columns. */
 export function readable(json) {
   const key = MESSAGES.find((each) => typeof json[each] === "string");
-  const rest = Object.entries(json).filter(([name]) => name !== key && !KNOWN.has(name));
+  const rest = Object.entries(json).filter(([name]) => name !== key && !COLUMN_FIELDS.has(name));
   return [key ? json[key] : "", ...rest.map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)])];
 }

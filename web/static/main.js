@@ -1,6 +1,6 @@
 // The web UI's frame: sign-in, header, menu, keyboard shortcuts and the connection warning.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h, render } from "./dom.js";
 import { find } from "./find.js";
@@ -10,45 +10,45 @@ import { go, start } from "./router.js";
 import { may, session } from "./session.js";
 import { views } from "./views.js";
 
-const BLINK = 2500; // milliseconds
-const RENEW = 120_000; // milliseconds between two renewals of the session
+const WARNING_DELAY = 2500; // milliseconds
+const RENEW_INTERVAL = 120_000; // milliseconds between two renewals of the session
 
 let path = "/";
 
 // ------------------------------------------------------------------------------------ signing in
 
-async function begin() {
+async function initialize() {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (token) {
     history.replaceState(null, "", location.pathname + location.search);
     try {
-      await ask("POST", "/api/session", { token });
+      await fetchJson("POST", "/api/session", { token });
       cluster.start(); // start early: this takes longer than fetching the session
     } catch (error) {
-      if (error.status) return outside(error.message);
+      if (error.status) return showSignIn(error.message);
     }
   }
   try {
-    Object.assign(session, await ask("GET", "/api/session"));
+    Object.assign(session, await fetchJson("GET", "/api/session"));
   } catch (error) {
-    return outside(error.status === 401 ? "" : error.message, error.more?.auth);
+    return showSignIn(error.status === 401 ? "" : error.message, error.more?.auth);
   }
   sessionStorage.removeItem("tries");
   document.body.classList.add("in");
   if (!token) cluster.start();
-  frame();
+  drawFrame();
   await start();
 }
 
 /** Shows the sign-in page. */
-function outside(reason, auth = "token") {
+function showSignIn(reason, auth = "token") {
   cluster.stop();
   document.body.classList.remove("in");
   render(document.getElementById("top"), []);
   render(document.getElementById("menu"), []);
   const main = document.getElementById("main");
   if (auth === "password") {
-    import("./signin.js").then(({ signIn }) => render(main, signIn(reason, begin)));
+    import("./signin.js").then(({ signIn }) => render(main, signIn(reason, initialize)));
     return;
   }
   main.replaceChildren();
@@ -67,27 +67,27 @@ function outside(reason, auth = "token") {
 addEventListener("signedout", (event) => {
   if (session.person) {
     session.person = null;
-    outside("Your session has ended.", event.detail.auth);
+    showSignIn("Your session has ended.", event.detail.auth);
   }
 });
 
 // ------------------------------------------------------------------------------------ the frame
 
-function frame() {
+function drawFrame() {
   render(document.getElementById("top"), [
     h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
     h("span", { class: "who cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
     h("span", { class: "grow" }),
     h("button", { class: "search", "aria-label": "Find", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
-    h("button", { class: "round", onclick: turn, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
+    h("button", { class: "round", onclick: toggleTheme, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
     h("span", { class: "who cut", title: `Signed in as ${session.person.name} (${session.person.role})` }, session.person.name),
     session.auth === "password" &&
-      h("button", { class: "round", onclick: password, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
+      h("button", { class: "round", onclick: changePassword, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
     session.auth === "password" &&
-      h("button", { class: "round", onclick: leave, "aria-label": `Sign out ${session.person.name}`, title: `Sign out ${session.person.name}` }, icon("leave")),
+      h("button", { class: "round", onclick: signOut, "aria-label": `Sign out ${session.person.name}`, title: `Sign out ${session.person.name}` }, icon("leave")),
   ]);
   const shown = views.filter((view) => view.menu && (!view.needs || may(view.needs)));
-  const under = (view) => path === view.path || (view.path === "/stacks" && /^\/(services|tasks)$/.test(path));
+  const isCurrent = (view) => path === view.path || (view.path === "/stacks" && /^\/(services|tasks)$/.test(path));
   render(document.getElementById("menu"), [
     h(
       "ul",
@@ -96,10 +96,10 @@ function frame() {
         h(
           "li",
           { class: view.main ? "main" : "", key: view.path },
-          h("a", { href: view.path, "aria-current": under(view) ? "page" : undefined, title: view.key && `g ${view.key}` }, icon(view.icon), h("span", {}, view.title)),
+          h("a", { href: view.path, "aria-current": isCurrent(view) ? "page" : undefined, title: view.key && `g ${view.key}` }, icon(view.icon), h("span", {}, view.title)),
         ),
       ),
-      h("li", { class: "rest", key: "more" }, h("button", { onclick: () => more(shown) }, icon("more"), h("span", {}, "More"))),
+      h("li", { class: "rest", key: "more" }, h("button", { onclick: () => showMore(shown) }, icon("more"), h("span", {}, "More"))),
     ),
   ]);
 }
@@ -110,7 +110,7 @@ function clusterName() {
   return name && name !== "default" ? name : `cluster ${id.slice(0, 8)}`;
 }
 
-function more(shown) {
+function showMore(shown) {
   dialog("More", (close) =>
     h(
       "ul",
@@ -120,38 +120,38 @@ function more(shown) {
   );
 }
 
-async function password() {
+async function changePassword() {
   const { ownPassword } = await import("./users.js");
   if (!(await ownPassword())) return;
   session.person = null;
-  outside("Your password was changed. Sign in again.", "password");
+  showSignIn("Your password was changed. Sign in again.", "password");
 }
 
-async function leave() {
-  await ask("DELETE", "/api/session").catch(() => {});
+async function signOut() {
+  await fetchJson("DELETE", "/api/session").catch(() => {});
   session.person = null;
-  outside("", "password");
+  showSignIn("", "password");
 }
 
 function isDark() {
   return document.documentElement.dataset.theme === "dark";
 }
 
-function turn() {
+function toggleTheme() {
   const next = isDark() ? "light" : "dark";
   document.documentElement.dataset.theme = next;
   localStorage.setItem("theme", next);
-  frame();
+  drawFrame();
 }
 
 // ------------------------------------------------------------------------------------ events and shortcuts
 
 addEventListener("route", (event) => {
   path = event.detail.view.path;
-  frame();
+  drawFrame();
 });
 
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.person && frame());
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => session.person && drawFrame());
 
 let lostSince = 0;
 cluster.addEventListener("change", (event) => {
@@ -159,27 +159,27 @@ cluster.addEventListener("change", (event) => {
   if (!cluster.lost) lostSince = 0;
   else if (!lostSince) {
     lostSince = Date.now();
-    setTimeout(lost, BLINK);
+    setTimeout(drawConnectionWarning, WARNING_DELAY);
   }
-  lost();
+  drawConnectionWarning();
 });
 
 /** Shows the connection warning, unless the connection comes back quickly. */
-function lost() {
-  const told = lostSince && Date.now() - lostSince >= BLINK;
-  render(document.getElementById("lost"), told ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);
+function drawConnectionWarning() {
+  const visible = lostSince && Date.now() - lostSince >= WARNING_DELAY;
+  render(document.getElementById("lost"), visible ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);
 }
 
 // Only the user's own input keeps a session alive. The terminal's frame reports its keys as "activity".
 let renewed = 0;
-function active() {
-  if (session.auth !== "password" || !session.person || Date.now() - renewed < RENEW) return;
+function renewSession() {
+  if (session.auth !== "password" || !session.person || Date.now() - renewed < RENEW_INTERVAL) return;
   renewed = Date.now();
-  ask("PUT", "/api/session").catch(() => {});
+  fetchJson("PUT", "/api/session").catch(() => {});
 }
-for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventListener(name, active, { passive: true, capture: true });
+for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventListener(name, renewSession, { passive: true, capture: true });
 
-let before = "";
+let previousKey = "";
 addEventListener("keydown", (event) => {
   const typing = event.target.closest?.("input, textarea, select, [contenteditable], .terminal, dialog");
   if (typing || document.querySelector("view-shell.connecting") || event.ctrlKey || event.metaKey || event.altKey || !session.person) return;
@@ -187,17 +187,17 @@ addEventListener("keydown", (event) => {
     event.preventDefault();
     find();
   } else if (event.key === "?") {
-    keys();
-  } else if (before === "g") {
+    showShortcuts();
+  } else if (previousKey === "g") {
     const view = views.find((each) => each.key === event.key);
     if (view) go(view.path);
   }
-  before = event.key;
+  previousKey = event.key;
 });
 
-function keys() {
+function showShortcuts() {
   const rows = [["/", "Find by name"], ...views.filter((v) => v.key).map((v) => [`g ${v.key}`, v.title]), ["?", "Show this list"], ["Esc", "Close a dialog"]];
-  dialog("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, what]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, what)])));
+  dialog("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, description]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, description)])));
 }
 
-begin();
+initialize();

@@ -21,7 +21,7 @@ function members(network) {
     .flatMap((task) => (task.networks ?? []).filter((each) => each.network_id === network.id).map((each) => ({ task, address: (each.addresses ?? []).map((a) => a.split("/")[0]).join(", ") })));
 }
 
-const users = (network) => cluster.all("service").filter((service) => (service.spec.task?.networks ?? []).some((each) => each.target === network.id || each.target === network.spec.name));
+const servicesUsing = (network) => cluster.all("service").filter((service) => (service.spec.task?.networks ?? []).some((each) => each.target === network.id || each.target === network.spec.name));
 
 customElements.define(
   "view-networks",
@@ -31,13 +31,13 @@ customElements.define(
     render() {
       const [name] = this.route.parts;
       title(name ?? "Networks");
-      if (name === undefined) return this.#all();
+      if (name === undefined) return this.#list();
       const network = cluster.named("network", name);
       if (!network) return [h("h1", {}, name), cluster.synced && empty(`There is no network named ${name}.`, h("p", {}, h("a", { href: "/networks" }, "All networks")))];
-      return this.#one(network);
+      return this.#detail(network);
     }
 
-    #all() {
+    #list() {
       const networks = cluster.all("network");
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Networks"), may("operator") && h("button", { class: "button", onclick: create }, icon("plus"), "New network")),
@@ -60,7 +60,7 @@ customElements.define(
                     h("td", {}, h("a", { class: "strong break", href: linkTo.network(network) }, network.spec.name)),
                     h("td", { "data-label": "Stack" }, stackOf(network) && h("a", { href: linkTo.stack(stackOf(network)) }, stackOf(network))),
                     h("td", { "data-label": "Subnet", class: "mono" }, (network.pools ?? []).map((pool) => pool.subnet).join(", ")),
-                    h("td", { "data-label": "Services" }, String(users(network).length)),
+                    h("td", { "data-label": "Services" }, String(servicesUsing(network).length)),
                     h("td", { "data-label": "Type", class: "muted" }, kindOf(network)),
                   ),
                 ),
@@ -70,7 +70,7 @@ customElements.define(
       ];
     }
 
-    #one(network) {
+    #detail(network) {
       const found = members(network).sort((a, b) => byName(nameOf(a.task), nameOf(b.task)));
       const vips = cluster.all("service").flatMap((service) => (service.endpoint?.virtual_ips ?? []).filter((vip) => vip.network_id === network.id).map((vip) => ({ service, addr: vip.addr.split("/")[0] })));
       return [

@@ -1,13 +1,13 @@
 // The Nodes view, and the dialog for adding a node.
 
-import { act, ask } from "./api.js";
+import { act, fetchJson } from "./api.js";
 import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, useOfNode } from "./usage.js";
+import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form } from "./notices.js";
-import { alive, badge, conditionOf, conditionOfNode, copied, empty, facts, linkTo, nodeMeters, plural, since, size, stateOfNode, troubleOf, wanted } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, copyable, empty, facts, linkTo, nodeMeters, plural, problemCard, shouldRun, since, size, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import "./upgrade.js";
@@ -52,14 +52,14 @@ customElements.define(
       title(name ?? "Nodes");
       const node = name === undefined ? undefined : cluster.named("node", name);
       this.#follow(node ? [node.id] : []);
-      if (name === undefined) return this.#all();
+      if (name === undefined) return this.#list();
       if (!node) return [h("h1", {}, name), cluster.synced && empty(`There is no node named ${name}.`, h("p", {}, h("a", { href: "/nodes" }, "All nodes")))];
-      return this.#one(node);
+      return this.#detail(node);
     }
 
     // -------------------------------------------------------------------------------- the list
 
-    #all() {
+    #list() {
       const nodes = cluster.all("node");
       const versions = new Set(nodes.map((node) => node.description?.engine_version).filter(Boolean));
       return [
@@ -79,7 +79,7 @@ customElements.define(
     }
 
     #row(node) {
-      const used = useOfNode(node.id);
+      const used = usageOfNode(node.id);
       const meters = used && stateOfNode(node) !== "down" ? nodeMeters(node, used, false) : [];
       return h(
         "tr",
@@ -96,17 +96,17 @@ customElements.define(
 
     // -------------------------------------------------------------------------------- one node
 
-    #one(node) {
-      const about = node.description ?? {};
-      const used = useOfNode(node.id);
-      const { nano_cpus: cpus = 0, memory = 0 } = about.resources ?? {};
+    #detail(node) {
+      const description = node.description ?? {};
+      const used = usageOfNode(node.id);
+      const { nano_cpus: cpus = 0, memory = 0 } = description.resources ?? {};
       const tasks = tasksOn(node).sort((a, b) => byName(nameOf(a), nameOf(b)));
       return [
         h("div", { class: "row title" }, h("div", { class: "row grow" }, h("h1", {}, nameOf(node)), badge(conditionOfNode(node))), may("admin") && this.#actions(node)),
         h(
           "div",
           { class: "stack" },
-          troubleOf("node", node.id),
+          problemCard("node", node.id),
           may("admin") && h("node-upgrade", { own: true, key: `upgrade ${node.id}`, node: node.id }),
           h(
             "div",
@@ -132,9 +132,9 @@ customElements.define(
                 ["Role", role(node)],
                 [{ ready: "Ready for", down: "Down for" }[stateOfNode(node)] ?? "In this state for", since(node.status?.since)],
                 ["Address", h("span", { class: "mono" }, node.status?.addr ?? "")],
-                ["System", [about.os_name, about.platform?.architecture, about.kernel].filter(Boolean).join(" · ")],
-                ["Version", about.engine_version],
-                ["Devices", (about.devices ?? []).join(", ")],
+                ["System", [description.os_name, description.platform?.architecture, description.kernel].filter(Boolean).join(" · ")],
+                ["Version", description.engine_version],
+                ["Devices", (description.devices ?? []).join(", ")],
                 ["Volumes", volumesOn(node).length > 0 && volumesOn(node).map((volume) => h("p", { key: volume.id }, h("a", { class: "break", href: linkTo.volume(volume) }, volume.spec.name), !volume.copies?.length && h("span", { class: "muted" }, " (only copy)")))],
                 ["Labels", this.#labels(node)],
                 ["Events", h("a", { href: `/events?of=${encodeURIComponent(nameOf(node))}` }, "Show events")],
@@ -158,7 +158,7 @@ customElements.define(
                       "tr",
                       { key: task.id },
                       h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
-                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !wanted(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " is waiting for its volume" : " is being rescheduled")),
+                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !shouldRun(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " is waiting for its volume" : " is being rescheduled")),
                       h("td", { "data-label": "Age", class: "muted" }, since(task.status?.timestamp)),
                     ),
                   ),
@@ -181,7 +181,7 @@ customElements.define(
               h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `Paused ${name}.`), title: "Keep its tasks, but assign no new ones" }, icon("stop"), "Pause"),
               h("button", { key: "drain", class: "button", onclick: () => drain(node) }, icon("leave"), "Drain"),
             ],
-        h("button", { key: "role", class: "button", onclick: () => turn(node) }, icon("people"), roleOf(node) === "manager" ? "Demote" : "Promote"),
+        h("button", { key: "role", class: "button", onclick: () => changeRole(node) }, icon("people"), roleOf(node) === "manager" ? "Demote" : "Promote"),
         stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
       ];
     }
@@ -198,16 +198,16 @@ customElements.define(
       const found = this.#disks[node.id];
       if (found) {
         return facts([
-          ["Images", taken(found.images)],
-          ["Containers", taken(found.containers)],
-          ["Volumes", taken(found.volumes)],
-          ["Build cache", taken(found.build_cache)],
+          ["Images", diskUsage(found.images)],
+          ["Containers", diskUsage(found.containers)],
+          ["Volumes", diskUsage(found.volumes)],
+          ["Build cache", diskUsage(found.build_cache)],
         ]);
       }
-      return stateOfNode(node) === "ready" && h("button", { class: "link", onclick: () => this.#ask(node) }, "Show disk usage by type");
+      return stateOfNode(node) === "ready" && h("button", { class: "link", onclick: () => this.#loadDiskUsage(node) }, "Show disk usage by type");
     }
 
-    async #ask(node) {
+    async #loadDiskUsage(node) {
       const found = await act("GET", `/api/nodes/${node.id}/disk`);
       if (found) this.#disks[node.id] = found;
       this.update();
@@ -215,8 +215,8 @@ customElements.define(
   },
 );
 
-function taken([bytes, spare] = [0, 0]) {
-  return [size(bytes), spare > 1e6 && h("span", { class: "muted" }, `, ${size(spare)} reclaimable`)];
+function diskUsage([bytes, reclaimable] = [0, 0]) {
+  return [size(bytes), reclaimable > 1e6 && h("span", { class: "muted" }, `, ${size(reclaimable)} reclaimable`)];
 }
 
 function role(node) {
@@ -239,13 +239,13 @@ async function drain(node) {
   if (yes) await act("POST", `/api/nodes/${node.id}/availability`, { availability: "drain" }, `Draining ${nameOf(node)}.`);
 }
 
-async function turn(node) {
+async function changeRole(node) {
   const to = roleOf(node) === "manager" ? "worker" : "manager";
-  const left = cluster.all("node").filter((each) => roleOf(each) === "manager").length + (to === "manager" ? 1 : -1);
+  const managers = cluster.all("node").filter((each) => roleOf(each) === "manager").length + (to === "manager" ? 1 : -1);
   const yes = await confirm(`${to === "manager" ? "Promote" : "Demote"} ${nameOf(node)} to a ${to}?`, {
-    text: `The cluster will have ${plural(left, "manager")} and tolerate ${plural(Math.max(0, Math.floor((left - 1) / 2)), "manager failure")}.${left % 2 ? "" : " An odd number of managers is recommended."}`,
+    text: `The cluster will have ${plural(managers, "manager")} and tolerate ${plural(Math.max(0, Math.floor((managers - 1) / 2)), "manager failure")}.${managers % 2 ? "" : " An odd number of managers is recommended."}`,
     yes: to === "manager" ? "Promote" : "Demote",
-    danger: left < 1,
+    danger: managers < 1,
   });
   if (yes) await act("POST", `/api/nodes/${node.id}/role`, { role: to }, `${nameOf(node)} is becoming a ${to}.`);
 }
@@ -275,9 +275,9 @@ export async function join() {
     (close, draw) => [
       h("p", {}, "Install pyswarm on the machine, then run one of these commands there as root:"),
       h("h3", { class: "above" }, "As a worker"),
-      copied(commands.worker, "Copy the command for a worker"),
+      copyable(commands.worker, "Copy the command for a worker"),
       h("h3", { class: "above" }, "As a manager"),
-      copied(commands.manager, "Copy the command for a manager"),
+      copyable(commands.manager, "Copy the command for a manager"),
       h("p", { class: "muted small above" }, "Anyone with these tokens can join the cluster. If a token has leaked, rotate the tokens. Existing nodes are not affected."),
       h(
         "div",

@@ -4,7 +4,7 @@ import { h, render } from "./dom.js";
 
 const shown = [];
 
-function place() {
+function container() {
   return document.getElementById("notices");
 }
 
@@ -24,7 +24,7 @@ function dismiss(notice) {
 
 function draw() {
   render(
-    place(),
+    container(),
     shown.map((notice) =>
       h(
         "div",
@@ -37,12 +37,12 @@ function draw() {
 }
 
 /** Shows a success message, which disappears by itself. */
-export function say(text) {
+export function notify(text) {
   show("good", text);
 }
 
 /** Shows an error until it is closed or the user leaves the view. */
-export function fail(text) {
+export function notifyError(text) {
   show("bad", text);
 }
 
@@ -56,8 +56,8 @@ export function dialog(title, content, { wide = false } = {}) {
   return new Promise((resolve) => {
     const box = document.createElement("dialog");
     let value;
-    const close = (with_) => {
-      value = with_;
+    const close = (result) => {
+      value = result;
       box.close();
     };
     if (wide) box.className = "wide";

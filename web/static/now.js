@@ -3,13 +3,13 @@
 import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
 import { domains, followDomains } from "./domain-status.js";
-import { follow, useOfNode } from "./usage.js";
+import { follow, usageOfNode } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, sentence, stackOf, stacks, stateOf, stateOfNode, updateOf, wanted, withRemedies } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, shouldRun, stackOf, stacks, stateOf, stateOfNode, updateOf, withCode, withRemedies } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
-const NAMED = 14; // tiles show names up to this average number of tasks per node
+const MAX_NAMED_TILES = 14; // tiles show names up to this average number of tasks per node
 const CARD = { width: 190, height: 60, gap: 8 }; // the minimum size of a node's card without its tiles, in pixels, when tiles are small
 const TILE = 16; // the pitch of small tiles, in pixels
 const STEP = 10; // the number of off-screen nodes whose tasks are drawn per step
@@ -17,7 +17,7 @@ const STEP = 10; // the number of off-screen nodes whose tasks are drawn per ste
 const order = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns how many nodes fit in the window, each with this many small tiles. */
-function inSight(width, tiles) {
+function visibleNodeCount(width, tiles) {
   const columns = Math.max(1, Math.floor((width + CARD.gap) / (CARD.width + CARD.gap)));
   const rows = Math.ceil(tiles / Math.floor((width / columns - 3 * CARD.gap) / TILE));
   return columns * Math.ceil(innerHeight / (CARD.height + rows * TILE));
@@ -36,7 +36,7 @@ customElements.define(
       this.addEventListener("pointerover", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("focusin", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("pointerleave", () => this.#mark(""));
-      this.addEventListener("keydown", (event) => this.#walk(event));
+      this.addEventListener("keydown", (event) => this.#onArrowKey(event));
     }
 
     /** Highlights all tasks of a service. */
@@ -49,7 +49,7 @@ customElements.define(
     }
 
     /** Arrow keys move between tiles; Tab moves between nodes. */
-    #walk(event) {
+    #onArrowKey(event) {
       const tile = event.target.closest?.(".tile");
       const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
       if (!tile || !step) return;
@@ -66,26 +66,26 @@ customElements.define(
       const stack = this.route.query.get("stack") ?? "";
       const nodes = cluster.all("node");
       const tasks = cluster.every("task").filter(alive);
-      const small = tasks.length > NAMED * Math.max(nodes.length, 1);
-      const drawn = small ? this.#draws(nodes.length, tasks.length) : nodes.length;
-      const nowhere = tasks.filter((task) => !task.node_id && this.#shown(task, stack));
+      const small = tasks.length > MAX_NAMED_TILES * Math.max(nodes.length, 1);
+      const drawn = small ? this.#nodesToDraw(nodes.length, tasks.length) : nodes.length;
+      const unassigned = tasks.filter((task) => !task.node_id && this.#isInStack(task, stack));
       return [
         h("h1", { class: "visually-hidden" }, "Overview"),
-        this.#troubles(),
-        h("div", { class: "row over" }, h("p", { class: "muted grow" }, this.#sum(nodes, tasks)), this.#choice(stack)),
+        this.#problems(),
+        h("div", { class: "row over" }, h("p", { class: "muted grow" }, this.#summary(nodes, tasks)), this.#stackSelect(stack)),
         h(
           "div",
           { class: small ? "machines small" : "machines" },
-          nowhere.length > 0 &&
-            h("section", { class: "card machine nowhere", key: "nowhere", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(nowhere, small, "not assigned to a node")),
+          unassigned.length > 0 &&
+            h("section", { class: "card machine nowhere", key: "nowhere", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(unassigned, small, "not assigned to a node")),
           nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("usage"), i < drawn], () => this.#machine(node, small, stack, i < drawn))),
         ),
       ];
     }
 
     /** Returns the number of nodes to draw with tasks now, and schedules the next step. */
-    #draws(all, tasks) {
-      this.#drawn ||= inSight(this.clientWidth, tasks / all);
+    #nodesToDraw(all, tasks) {
+      this.#drawn ||= visibleNodeCount(this.clientWidth, tasks / all);
       const now = this.#drawn;
       if (now < all) {
         setTimeout(() => {
@@ -96,17 +96,17 @@ customElements.define(
       return now;
     }
 
-    #shown(task, stack) {
+    #isInStack(task, stack) {
       return !stack || stackOf(cluster.get("service", task.service_id) ?? {}) === stack;
     }
 
-    #troubles() {
+    #problems() {
       const found = cluster.troubles();
-      const wrong = [...found.filter((each) => !each.going), ...domains().filter((each) => each.needs_attention)];
+      const failing = [...found.filter((each) => !each.going), ...domains().filter((each) => each.needs_attention)];
       const going = found.filter((each) => each.going);
       return [
-        wrong.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
-        this.#list("wrong", "Problems", wrong),
+        failing.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
+        this.#list("wrong", "Problems", failing),
         this.#list("going", "Warnings and changes in progress", going),
       ];
     }
@@ -116,17 +116,17 @@ customElements.define(
       return h(
         "section",
         { class: `troubles ${tone}`, key: tone, "aria-label": label },
-        h("ul", {}, found.slice(0, 12).map((each) => (each.url ? this.#domainProblem(each) : this.#trouble(each)))),
+        h("ul", {}, found.slice(0, 12).map((each) => (each.url ? this.#domainProblem(each) : this.#problem(each)))),
         found.length > 12 && h("p", { class: "muted" }, `and ${found.length - 12} more`),
       );
     }
 
     #domainProblem({ address, problem, remedy }) {
-      const what = withRemedies(h("p", { class: "break" }, problem), { todo: remedy ? [remedy] : [] });
-      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "what" }, what));
+      const details = withRemedies(h("p", { class: "break" }, problem), { todo: remedy ? [remedy] : [] });
+      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "what" }, details));
     }
 
-    #trouble(trouble) {
+    #problem(trouble) {
       const { kind, id, summary, todo, going } = trouble;
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
@@ -136,11 +136,11 @@ customElements.define(
         { key: `${kind}/${id}` },
         icon(going && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "what" }, withRemedies(h("p", {}, sentence(text)), going && kind === "service" ? { todo: [] } : { ...trouble, todo: todo.slice(0, 2) })),
+        h("div", { class: "what" }, withRemedies(h("p", {}, withCode(text)), going && kind === "service" ? { todo: [] } : { ...trouble, todo: todo.slice(0, 2) })),
       );
     }
 
-    #sum(nodes, tasks) {
+    #summary(nodes, tasks) {
       const ready = nodes.filter((node) => stateOfNode(node) === "ready").length;
       const down = new Set(nodes.filter((node) => stateOfNode(node) === "down").map((node) => node.id));
       const running = tasks.filter((task) => stateOf(task) === "running" && !down.has(task.node_id)).length;
@@ -148,7 +148,7 @@ customElements.define(
       return `${up} · ${plural(cluster.all("service").length, "service")} · ${plural(running, "task")} running`;
     }
 
-    #choice(stack) {
+    #stackSelect(stack) {
       const names = stacks().map((each) => each.name).filter(Boolean);
       if (names.length < 2) return null;
       return h(
@@ -161,7 +161,7 @@ customElements.define(
 
     #machine(node, small, stack, drawn) {
       const condition = conditionOfNode(node);
-      const tasks = cluster.tasksOn(node.id).filter((task) => alive(task) && this.#shown(task, stack));
+      const tasks = cluster.tasksOn(node.id).filter((task) => alive(task) && this.#isInStack(task, stack));
       return h(
         "section",
         { class: `card machine ${condition.tone}`, key: node.id, "aria-label": `Node ${nameOf(node)}` },
@@ -172,13 +172,13 @@ customElements.define(
           node.manager_status && h("span", { class: "muted small" }, node.manager_status.leader ? "leader" : "manager"),
           condition.tone !== "good" && badge(condition),
         ),
-        this.#use(node),
+        this.#usage(node),
         drawn ? this.#tiles(tasks, small, `on ${nameOf(node)}`) : h("p", { class: "muted small" }, plural(tasks.length, "task")),
       );
     }
 
-    #use(node) {
-      const used = useOfNode(node.id);
+    #usage(node) {
+      const used = usageOfNode(node.id);
       if (!used || stateOfNode(node) === "down") return null;
       return h("div", { class: "meters" }, nodeMeters(node, used));
     }
@@ -198,7 +198,7 @@ customElements.define(
       const rest = stack && name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
       return h(
         "a",
-        { key: task.id, class: `tile ${tone}${wanted(task) ? "" : " going"}`, href: linkTo.task(task), "data-service": task.service_id, "aria-label": small ? undefined : text, title: text, tabindex: first ? "0" : "-1" },
+        { key: task.id, class: `tile ${tone}${shouldRun(task) ? "" : " going"}`, href: linkTo.task(task), "data-service": task.service_id, "aria-label": small ? undefined : text, title: text, tabindex: first ? "0" : "-1" },
         !small && [stack && h("span", { class: "of" }, stack), h("span", { class: "cut" }, rest.replace(/\.·$/, ""))],
       );
     }

@@ -4,7 +4,7 @@ import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
-import { say } from "./notices.js";
+import { notify } from "./notices.js";
 
 export const STACK = "com.docker.stack.namespace";
 const IMAGE = "com.docker.stack.image";
@@ -13,11 +13,11 @@ const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "
 // ------------------------------------------------------------------------------------ tasks
 
 export const stateOf = (task) => task.status?.state ?? "new";
-export const wantedOf = (task) => task.desired_state ?? "running";
+export const desiredStateOf = (task) => task.desired_state ?? "running";
 /** Whether the task is running or may still start. */
 export const alive = (task) => !ENDED.has(stateOf(task));
 /** Whether the task has not been told to stop. */
-export const wanted = (task) => ["running", "ready", "complete"].includes(wantedOf(task));
+export const shouldRun = (task) => ["running", "ready", "complete"].includes(desiredStateOf(task));
 
 /** Returns a task's `{tone, word, why}`: its colour, its label, and the reason if there is one. */
 export function conditionOf(task) {
@@ -27,7 +27,7 @@ export function conditionOf(task) {
   const node = cluster.get("node", task.node_id);
   if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", word: "unreachable", why: "its node is down" };
   if (state === "running") {
-    if (!wanted(task)) return { tone: "idle", word: "stopping", why };
+    if (!shouldRun(task)) return { tone: "idle", word: "stopping", why };
     if (status.paused) return { tone: "idle", word: "paused", why };
     if (status.health === "unhealthy") return { tone: "bad", word: "unhealthy", why };
     if (status.health === "starting") return { tone: "busy", word: "starting", why: "waiting for the first health check" };
@@ -38,9 +38,9 @@ export function conditionOf(task) {
   if (!alive(task)) return { tone: "idle", word: state === "shutdown" ? "stopped" : state, why };
   if (["new", "pending"].includes(state) && status.err && !task.waiting_for) return { tone: "bad", word: "pending", why };
   const delay = (task.not_before ?? 0) - cluster.now();
-  if (delay > 0 && wanted(task)) {
+  if (delay > 0 && shouldRun(task)) {
     const failures = task.backoff > 1 ? `, after ${task.backoff} failures in a row` : "";
-    return { tone: task.backoff ? "bad" : "busy", word: "restarting", why: `${task.backoff ? "failed, restarting" : "restarting"} in ${span(delay)}${failures}` };
+    return { tone: task.backoff ? "bad" : "busy", word: "restarting", why: `${task.backoff ? "failed, restarting" : "restarting"} in ${formatDuration(delay)}${failures}` };
   }
   const busy = status.message && status.message !== state ? status.message : "";
   return { tone: "busy", word: state === "pending" || state === "new" ? "pending" : state, why: why || busy };
@@ -90,7 +90,7 @@ const UPDATES = {
 export function updateOf(service) {
   const status = service.update_status;
   if (!status || !(status.state in UPDATES)) return null;
-  const tasks = cluster.tasksOf(service.id).filter((task) => wanted(task) && alive(task));
+  const tasks = cluster.tasksOf(service.id).filter((task) => shouldRun(task) && alive(task));
   const done = tasks.filter((task) => task.spec_version === (service.spec_version ?? 1) && stateOf(task) === "running").length;
   const total = cluster.status("service", service.id).progress?.desired ?? tasks.length;
   return { word: UPDATES[status.state], message: status.message ?? "", done, total, tone: status.state.includes("paused") ? "bad" : "busy" };
@@ -119,19 +119,19 @@ export function badge({ tone, word }, more = "") {
 }
 
 const SPANS = [[60, 1, "s"], [3600, 60, "min"], [172800, 3600, "h"], [Infinity, 86400, "days"]];
-export function span(seconds) {
+export function formatDuration(seconds) {
   const [, unit, word] = SPANS.find(([limit]) => seconds < limit);
   return `${Math.max(0, Math.floor(seconds / unit))} ${word}`;
 }
 
-export function since(moment) {
-  if (!moment) return "";
-  return h("time", { datetime: new Date(moment * 1000).toISOString(), title: new Date(moment * 1000).toLocaleString() }, span(cluster.now() - moment));
+export function since(timestamp) {
+  if (!timestamp) return "";
+  return h("time", { datetime: new Date(timestamp * 1000).toISOString(), title: new Date(timestamp * 1000).toLocaleString() }, formatDuration(cluster.now() - timestamp));
 }
 
 /** A clock that counts up from a moment, every second. */
-export function elapsed(moment) {
-  return h("elapsed-time", { class: "muted nowrap", own: true, since: String(moment) });
+export function elapsed(timestamp) {
+  return h("elapsed-time", { class: "muted nowrap", own: true, since: String(timestamp) });
 }
 
 customElements.define(
@@ -180,17 +180,17 @@ export function meter(label, used, of, text) {
 }
 
 /** Text with a button that copies it. */
-export function copied(text, label = "Copy") {
+export function copyable(text, label = "Copy") {
   return h(
     "div",
     { class: "copied" },
     h("code", { tabindex: "0" }, text),
-    h("button", { class: "round", "aria-label": label, title: label, onclick: () => navigator.clipboard.writeText(text).then(() => say("Copied."), () => say("The browser did not allow copying. Select the text and copy it.")) }, icon("copy")),
+    h("button", { class: "round", "aria-label": label, title: label, onclick: () => navigator.clipboard.writeText(text).then(() => notify("Copied."), () => notify("The browser did not allow copying. Select the text and copy it.")) }, icon("copy")),
   );
 }
 
 /** Shows the parts of a message that are between backticks as code. */
-export function sentence(text) {
+export function withCode(text) {
   return text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? h("code", {}, part) : part));
 }
 
@@ -203,24 +203,24 @@ export function lastLines(task) {
 /** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it. */
 export function withRemedies(description, { todo, fixes, log_of: task }) {
   return [
-    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), todo.map((text) => h("p", { class: "todo" }, sentence(text)))),
+    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), todo.map((text) => h("p", { class: "todo" }, withCode(text)))),
     h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log")),
   ];
 }
 
 /** The problem of a service or node with its remedies, or else a notice about it. */
-export function troubleOf(kind, id) {
+export function problemCard(kind, id) {
   const { trouble, notice } = cluster.status(kind, id);
   if (!trouble) return notice ? h("div", { class: "trouble going", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
   return h(
     "div",
     { class: `trouble${trouble.going ? " going" : ""}`, key: "trouble" },
     icon(trouble.going ? "restart" : "warn"),
-    withRemedies([h("p", {}, h("strong", {}, trouble.lines[0])), trouble.lines.slice(1).map((text) => h("p", { class: "break" }, sentence(text)))], trouble),
+    withRemedies([h("p", {}, h("strong", {}, trouble.lines[0])), trouble.lines.slice(1).map((text) => h("p", { class: "break" }, withCode(text)))], trouble),
   );
 }
 
-/** Meters for a node's CPU, memory and disk, from `useOfNode`. With `labelled` false they are for table cells. */
+/** Meters for a node's CPU, memory and disk, from `usageOfNode`. With `labelled` false they are for table cells. */
 export function nodeMeters(node, used, labelled = true) {
   const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
   const label = (text) => (labelled ? text : "");

@@ -1,6 +1,6 @@
 // Polls the server for data that is not in the event stream.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 
 /** Keeps `value` equal to the response of a GET request, and redraws `view` after each. `every(value)` returns the milliseconds until the next request. */
 export class Poll {
@@ -19,7 +19,7 @@ export class Poll {
     clearTimeout(this.#timer);
     if (!this.view.isConnected) return;
     const request = ++this.#requests;
-    const found = await ask("GET", this.path).catch(() => this.value); // main.js reports a lost connection
+    const found = await fetchJson("GET", this.path).catch(() => this.value); // main.js reports a lost connection
     if (request !== this.#requests) return;
     Object.assign(this, { value: found, loaded: true });
     this.view.update();

@@ -18,9 +18,9 @@ export function portLinks(service) {
   return ports.map((port) => {
     const number = port.published_port ?? 0;
     const text = `:${number}`;
-    const more = `to ${port.target_port}/${port.protocol ?? "tcp"}${port.publish_mode === "host" ? ", only on nodes that run a task" : ""}`;
-    if ((port.protocol ?? "tcp") !== "tcp") return h("span", { key: text, title: more }, `${text}/${port.protocol} `);
+    const tooltip = `to ${port.target_port}/${port.protocol ?? "tcp"}${port.publish_mode === "host" ? ", only on nodes that run a task" : ""}`;
+    if ((port.protocol ?? "tcp") !== "tcp") return h("span", { key: text, title: tooltip }, `${text}/${port.protocol} `);
     const scheme = SECURE.has(number) || port.target_port === 443 ? "https" : "http";
-    return h("a", { key: text, class: "port-link", href: `${scheme}://${address()}:${number}/`, target: "_blank", rel: "noreferrer", title: more }, text);
+    return h("a", { key: text, class: "port-link", href: `${scheme}://${address()}:${number}/`, target: "_blank", rel: "noreferrer", title: tooltip }, text);
   });
 }

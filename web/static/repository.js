@@ -2,7 +2,7 @@
 
 import { act } from "./api.js";
 import { h } from "./dom.js";
-import { badge, facts, linkTo, sentence, span } from "./parts.js";
+import { badge, facts, formatDuration, linkTo, withCode } from "./parts.js";
 import { Poll } from "./poll.js";
 import { may } from "./session.js";
 
@@ -31,14 +31,14 @@ export function repositoryCard(repository, changed) {
         button("Deploy latest commit", "deploy", `Deploying the latest commit to ${stack}.`),
       ],
     ),
-    trouble && h("p", { class: "bad-text break", key: "trouble" }, "The last check failed: ", sentence(trouble)),
+    trouble && h("p", { class: "bad-text break", key: "trouble" }, "The last check failed: ", withCode(trouble)),
     failure && h("div", { key: "failure" }, h("p", { class: "bad-text" }, `Commit ${commit} cannot be deployed. The stack was not changed.`), h("pre", { class: "error-text" }, failure)),
-    repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", sentence(text))),
+    repository.warnings.map((text) => h("p", { class: "muted break" }, "Warning: ", withCode(text))),
     facts([
       ["URL", h("span", { class: "break" }, repository.url)],
       ["Branch or tag", repository.ref || "The default branch"],
       ["Directory", repository.path],
-      ["Checked", follow && !paused && (poll ? `Every ${span(poll)}, and at each webhook` : "At each webhook")],
+      ["Checked", follow && !paused && (poll ? `Every ${formatDuration(poll)}, and at each webhook` : "At each webhook")],
       ["Last commit", commit && [h("code", {}, commit), revision > 0 && [" became ", h("a", { href: `${linkTo.history(stack)}/${revision}` }, `revision ${revision}`), " ", repository.outcome && badge({ tone: OUTCOMES[repository.outcome] ?? "busy", word: repository.outcome })]]],
       ["Connected by", `${repository.author}${repository.privileged ? ", with access to the nodes (--privileged)" : ""}`],
     ]),

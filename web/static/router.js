@@ -1,13 +1,13 @@
 // Maps URLs to views. A view keeps its state in the URL, so links can be shared.
 
 import { h, render } from "./dom.js";
-import { dismissErrors, fail } from "./notices.js";
+import { dismissErrors, notifyError } from "./notices.js";
 import { may, session } from "./session.js";
 import { views } from "./views.js";
 
 let current = null; // {view, element}
 
-function found(address) {
+function matchRoute(address) {
   const path = address.pathname.replace(/\/+$/, "") || "/";
   const view = views
     .filter((each) => path === each.path || path === each.alias || (each.path !== "/" && path.startsWith(`${each.path}/`)))
@@ -28,12 +28,12 @@ export function go(address, { replace = false } = {}) {
 /** Shows the view for the current URL. */
 export async function show() {
   const main = document.getElementById("main");
-  const next = found(new URL(location.href));
-  if (!next) return refuse("Page not found", "There is nothing at this address.");
+  const next = matchRoute(new URL(location.href));
+  if (!next) return showErrorPage("Page not found", "There is nothing at this address.");
   if (current?.view !== next.view) dismissErrors();
   dispatchEvent(new CustomEvent("route", { detail: next }));
   const { needs = "viewer", title: name } = next.view;
-  if (!may(needs)) return refuse(name, `You need the ${needs} role for this page. Your role is ${session.person?.role}.`);
+  if (!may(needs)) return showErrorPage(name, `You need the ${needs} role for this page. Your role is ${session.person?.role}.`);
   if (current?.view === next.view && current.element.isConnected) {
     current.element.routeChanged?.(next.route);
     return;
@@ -43,10 +43,10 @@ export async function show() {
     if (next.view.shares) style(`/static/${next.view.shares}.css`);
     await load(next.view.module);
   } catch (error) {
-    fail(`This view could not be loaded: ${error.message}`);
+    notifyError(`This view could not be loaded: ${error.message}`);
     return;
   }
-  const now = found(new URL(location.href));
+  const now = matchRoute(new URL(location.href));
   if (now?.view !== next.view) return; // the user has navigated elsewhere meanwhile
   const element = document.createElement(next.view.tag);
   element.route = now.route;
@@ -57,7 +57,7 @@ export async function show() {
 }
 
 /** Shows a heading and an explanation instead of a view. */
-function refuse(heading, text) {
+function showErrorPage(heading, text) {
   const main = document.getElementById("main");
   current = null;
   main.replaceChildren();

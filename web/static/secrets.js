@@ -11,7 +11,7 @@ import { View } from "./view.js";
 
 const KINDS = { secret: { title: "Secrets", path: "/api/secrets", none: "There are no secrets." }, config: { title: "Configs", path: "/api/configs", none: "There are no configs." } };
 
-function users(kind, object) {
+function servicesUsing(kind, object) {
   return cluster.all("service").filter((service) => (service.spec.task?.container?.[`${kind}s`] ?? []).some((each) => each.source_id === object.id || each.source_name === object.spec.name));
 }
 
@@ -54,7 +54,7 @@ customElements.define(
         { key: object.id },
         h("td", { class: "break" }, kind === "config" ? h("button", { class: "link strong", onclick: () => show(object) }, object.spec.name) : h("strong", {}, object.spec.name)),
         h("td", { "data-label": "Stack" }, stack && h("a", { href: linkTo.stack(stack) }, stack)),
-        h("td", { "data-label": "Used by" }, h("div", {}, users(kind, object).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
+        h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(kind, object).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Created", class: "muted nowrap" }, object.meta?.created_at && h("span", {}, since(object.meta.created_at), " ago")),
         h("td", { class: "end" }, may("operator") && h("span", { class: "tools" }, h("button", { class: "round", title: "Remove", "aria-label": `Remove ${object.spec.name}`, onclick: () => remove(kind, object) }, icon("remove")))),
       );

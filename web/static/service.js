@@ -5,9 +5,9 @@ import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { domainLink } from "./domain-status.js";
-import { follow, use } from "./usage.js";
+import { follow, usageOf } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, imageOf, linkTo, nodeLink, plural, shortName, since, size, span, stackOf, stateOf, troubleOf, updateOf, wanted } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, formatDuration, imageOf, linkTo, nodeLink, plural, problemCard, shortName, shouldRun, since, size, stackOf, stateOf, updateOf } from "./parts.js";
 import { portLinks } from "./ports.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -47,7 +47,7 @@ customElements.define(
           h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service)))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).trouble?.going) && troubleOf("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#uses(service), this.#facts(service)), this.#inside(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && cluster.status("service", service.id).trouble?.going) && problemCard("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#usage(service), this.#facts(service)), this.#configuration(service)),
       ];
     }
 
@@ -76,10 +76,10 @@ customElements.define(
       if (!update) return null;
       const now = service.spec_version ?? 1;
       const slots = new Map();
-      for (const task of cluster.tasksOf(service.id).filter((each) => alive(each) && wanted(each))) slots.set(task.slot ?? task.node_id, [...(slots.get(task.slot ?? task.node_id) ?? []), task]);
+      for (const task of cluster.tasksOf(service.id).filter((each) => alive(each) && shouldRun(each))) slots.set(task.slot ?? task.node_id, [...(slots.get(task.slot ?? task.node_id) ?? []), task]);
       const steps = [...slots.values()].map((tasks) => {
-        const fresh = tasks.find((task) => task.spec_version === now);
-        return fresh ? (stateOf(fresh) === "running" ? "done" : "going") : "left";
+        const updated = tasks.find((task) => task.spec_version === now);
+        return updated ? (stateOf(updated) === "running" ? "done" : "going") : "left";
       });
       return h(
         "section",
@@ -94,13 +94,13 @@ customElements.define(
       const history = this.route.query.get("history") !== null;
       const all = cluster.tasksOf(service.id);
       const shown = all
-        .filter((task) => history || (alive(task) && wanted(task)) || (wanted(task) && stateOf(task) === "complete"))
+        .filter((task) => history || (alive(task) && shouldRun(task)) || (shouldRun(task) && stateOf(task) === "complete"))
         .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0) || byName(nameOf(a), nameOf(b)) || (b.meta?.created_at ?? 0) - (a.meta?.created_at ?? 0));
-      const here = linkTo.service(service);
+      const serviceUrl = linkTo.service(service);
       return h(
         "section",
         { class: "card", key: "tasks", "aria-label": "Tasks" },
-        h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? here : `${here}?history` }, history ? "Hide stopped tasks" : "Show stopped tasks")),
+        h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? serviceUrl : `${serviceUrl}?history` }, history ? "Hide stopped tasks" : "Show stopped tasks")),
         shown.length === 0
           ? h("p", { class: "muted" }, "No tasks are running or requested.")
           : h(
@@ -114,7 +114,7 @@ customElements.define(
 
     #task(task) {
       const condition = conditionOf(task);
-      const used = use("task", task.id);
+      const used = usageOf("task", task.id);
       return h(
         "tr",
         { key: task.id },
@@ -136,8 +136,8 @@ customElements.define(
       );
     }
 
-    #uses(service) {
-      const used = use("service", service.id);
+    #usage(service) {
+      const used = usageOf("service", service.id);
       const count = cluster.tasksOf(service.id).filter((task) => stateOf(task) === "running").length;
       const { limits = {}, reservations = {} } = service.spec.task?.resources ?? {};
       return h(
@@ -161,7 +161,7 @@ customElements.define(
       const { written, digest } = imageOf(service);
       const mode = service.spec.mode ?? {};
       const container = service.spec.task?.container ?? {};
-      const places = service.spec.task?.placement ?? {};
+      const placement = service.spec.task?.placement ?? {};
       const cron = service.spec.cron;
       return h(
         "section",
@@ -175,7 +175,7 @@ customElements.define(
           ["Schedule", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
           ["Autoscaling", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],
           ["Depends on", (service.spec.depends_on ?? []).map((dep) => h("p", { key: dep.service }, h("a", { href: `/services/${encodeURIComponent(dep.service)}` }, dep.service), h("span", { class: "muted" }, ` (${(dep.condition ?? "service_started").replace("service_", "").replaceAll("_", " ")})`)))],
-          ["Constraints", (places.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],
+          ["Constraints", (placement.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],
           ["Command", [...(container.command ?? []), ...(container.args ?? [])].join(" ")],
           ["User", container.user],
           ["Created", since(service.meta?.created_at) && [since(service.meta?.created_at), " ago"]],
@@ -199,7 +199,7 @@ customElements.define(
       ];
     }
 
-    #inside(service) {
+    #configuration(service) {
       const { container = {}, networks = [] } = service.spec.task ?? {};
       const health = container.healthcheck;
       const labels = Object.entries(service.spec.labels ?? {}).filter(([name]) => !name.startsWith("com.docker.stack."));
@@ -212,7 +212,7 @@ customElements.define(
         ["Secrets", (container.secrets ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name)))],
         ["Configs", (container.configs ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name), h("span", { class: "muted" }, ` at ${each.target}`)))],
         ["Environment", this.#environment(service, container.env ?? [])],
-        ["Health check", health?.test && [h("code", {}, health.test.slice(1).join(" ") || health.test[0]), health.interval && h("span", { class: "muted" }, ` every ${span(health.interval)}`)]],
+        ["Health check", health?.test && [h("code", {}, health.test.slice(1).join(" ") || health.test[0]), health.interval && h("span", { class: "muted" }, ` every ${formatDuration(health.interval)}`)]],
         ["Labels", labels.map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`))],
       ];
       if (!rows.some(([, value]) => value?.length)) return null;

@@ -11,27 +11,27 @@ customElements.define(
     watches = ["task", "node"];
     #count = 0; // counts the opened shells, so that each gets a new iframe
     #status = "";
-    #over = false;
+    #ended = false;
     #connected = false;
     #missing = false;
-    #heard = ({ data, source, origin }) => {
+    #onMessage = ({ data, source, origin }) => {
       if (origin !== location.origin || source !== this.querySelector("iframe")?.contentWindow) return;
       if (data.leave) this.querySelector("select").focus();
       if (data.open) this.#connected = true;
       if (data.missing) this.#missing = true;
       if (data.ended || data.closed) {
         this.#status ||= data.ended || data.closed;
-        this.#over = true;
+        this.#ended = true;
       }
       this.update();
     };
 
     opened() {
-      addEventListener("message", this.#heard);
+      addEventListener("message", this.#onMessage);
     }
 
     closed() {
-      removeEventListener("message", this.#heard);
+      removeEventListener("message", this.#onMessage);
     }
 
     routeChanged(route) {
@@ -42,7 +42,7 @@ customElements.define(
     #restart() {
       this.#count++;
       this.#status = "";
-      this.#over = this.#connected = false;
+      this.#ended = this.#connected = false;
       this.update();
     }
 
@@ -58,7 +58,7 @@ customElements.define(
       const open = this.route.parts[0] ?? "";
       const command = this.route.query.get("command") ?? "";
       const tasks = this.#tasks(open);
-      const connecting = Boolean(open) && !this.#connected && !this.#over;
+      const connecting = Boolean(open) && !this.#connected && !this.#ended;
       this.classList.toggle("connecting", connecting); // turns the keyboard shortcuts off
       const frame = `/terminal?${new URLSearchParams({ task: open, command })}`;
       return [
@@ -78,7 +78,7 @@ customElements.define(
             ),
           ),
           h("label", { class: "grow" }, h("span", { class: "visually-hidden" }, "Command"), h("input", { name: "command", value: command, class: "mono", placeholder: "bash or sh", spellcheck: "false", autocomplete: "off" })),
-          h("button", { class: "button", disabled: !open }, this.#over ? "Reconnect" : "Run"),
+          h("button", { class: "button", disabled: !open }, this.#ended ? "Reconnect" : "Run"),
         ),
         this.#missing && h("p", { class: "notice" }, "xterm.js is missing, so this terminal is line-based. Install it on the machine that serves the web UI: pip install trame-xterm"),
         open

@@ -1,6 +1,6 @@
 // The sign-in form of the web UI that managers serve.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { h } from "./dom.js";
 
 /** Returns the form. `reason` explains why it is shown; `entered` is called after a successful sign-in. */
@@ -13,7 +13,7 @@ export function signIn(reason, entered) {
     button.disabled = true;
     status.textContent = "";
     try {
-      await ask("POST", "/api/session", { name: form.elements.name.value, password: form.elements.password.value });
+      await fetchJson("POST", "/api/session", { name: form.elements.name.value, password: form.elements.password.value });
     } catch (error) {
       button.disabled = false;
       status.textContent = error.message[0].toUpperCase() + error.message.slice(1);

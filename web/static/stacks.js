@@ -5,10 +5,10 @@ import { buildCard, pollBuilds } from "./builds.js";
 import { channelsCard, pollChannels } from "./channels.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, use } from "./usage.js";
+import { follow, usageOf } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
-import { badge, conditionOfService, empty, imageOf, linkTo, plural, shortName, size, stacks, troubleOf } from "./parts.js";
+import { badge, conditionOfService, empty, imageOf, linkTo, plural, problemCard, shortName, size, stacks } from "./parts.js";
 import { pollRepositories, repositoryBadge, repositoryCard } from "./repository.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -40,13 +40,13 @@ customElements.define(
     render() {
       const [name] = this.route.parts;
       title(name ?? "Stacks");
-      if (name === undefined) return this.#all();
+      if (name === undefined) return this.#list();
       const stack = this.#stacks().find((each) => each.name === name);
       if (!stack) return [h("h1", {}, name), cluster.synced && this.#repositories.loaded && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
-      return this.#one(stack);
+      return this.#detail(stack);
     }
 
-    #all() {
+    #list() {
       const found = this.#stacks();
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
@@ -56,7 +56,7 @@ customElements.define(
     }
 
     #card({ name, services, repository }) {
-      const wrong = services.filter((service) => conditionOfService(service).tone === "bad").length;
+      const unhealthy = services.filter((service) => conditionOfService(service).tone === "bad").length;
       return h(
         "section",
         { class: "card", key: name, "aria-label": name || "Services without a stack" },
@@ -65,14 +65,14 @@ customElements.define(
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
           repository && h("span", { class: "row", key: "git" }, h("span", { class: "muted" }, "git"), repositoryBadge(repository)),
-          wrong > 0 ? badge({ tone: "bad", word: `${wrong} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
+          unhealthy > 0 ? badge({ tone: "bad", word: `${unhealthy} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
       );
     }
 
-    #one({ name, services, repository }) {
-      const wrong = services.filter((service) => cluster.status("service", service.id).trouble || cluster.status("service", service.id).notice);
+    #detail({ name, services, repository }) {
+      const unhealthy = services.filter((service) => cluster.status("service", service.id).trouble || cluster.status("service", service.id).notice);
       return [
         h(
           "div",
@@ -87,7 +87,7 @@ customElements.define(
         h(
           "div",
           { class: "stack" },
-          wrong.map((service) => h("div", { key: service.id }, h("h2", { class: "over-trouble" }, h("a", { href: linkTo.service(service) }, shortName(service))), troubleOf("service", service.id))),
+          unhealthy.map((service) => h("div", { key: service.id }, h("h2", { class: "over-trouble" }, h("a", { href: linkTo.service(service) }, shortName(service))), problemCard("service", service.id))),
           this.#builds.value.filter((build) => build.stack === name).map(buildCard),
           services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
@@ -108,7 +108,7 @@ customElements.define(
     }
 
     #row(service) {
-      const used = use("service", service.id);
+      const used = usageOf("service", service.id);
       return h(
         "tr",
         { key: service.id },
@@ -134,6 +134,6 @@ customElements.define(
   },
 );
 
-function tool(word, picture, service, onclick) {
-  return h("button", { class: "round", "aria-label": `${word} ${service.spec.name}`, title: word, onclick }, icon(picture));
+function tool(word, iconName, service, onclick) {
+  return h("button", { class: "round", "aria-label": `${word} ${service.spec.name}`, title: word, onclick }, icon(iconName));
 }

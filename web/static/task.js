@@ -1,31 +1,31 @@
 // The view of one task: its node, its history, and the other tasks of its slot.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, empty, facts, lastLines, linkTo, nodeLink, since, stateOf, wantedOf } from "./parts.js";
+import { alive, badge, conditionOf, desiredStateOf, empty, facts, lastLines, linkTo, nodeLink, since, stateOf } from "./parts.js";
 import { title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
 
-const when = (moment) => moment && [new Date(moment * 1000).toLocaleString(), h("span", { class: "muted" }, " (", since(moment), " ago)")];
+const formatTime = (timestamp) => timestamp && [new Date(timestamp * 1000).toLocaleString(), h("span", { class: "muted" }, " (", since(timestamp), " ago)")];
 
 customElements.define(
   "view-task",
   class extends View {
     watches = ["task", "node", "service", "network"];
     ticks = true;
-    #whole = null; // the full task, with all times and addresses
+    #fullTask = null; // the full task, with all times and addresses
     #version = -1;
 
-    #ask(task) {
+    #load(task) {
       const version = cluster.version(`tasks of ${task.service_id}`);
-      if (this.#whole?.id === task.id && this.#version === version) return;
+      if (this.#fullTask?.id === task.id && this.#version === version) return;
       this.#version = version;
-      ask("GET", `/api/objects/task/${task.id}`).then(
+      fetchJson("GET", `/api/objects/task/${task.id}`).then(
         (found) => {
-          this.#whole = found;
+          this.#fullTask = found;
           this.update();
         },
         () => {},
@@ -39,7 +39,7 @@ customElements.define(
         title("Task");
         return [h("h1", {}, "Task"), cluster.synced && empty("This task is no longer in the task history.", h("p", {}, h("a", { href: "/" }, "Overview")))];
       }
-      this.#ask(task);
+      this.#load(task);
       const service = cluster.get("service", task.service_id);
       const condition = conditionOf(task);
       title(nameOf(task));
@@ -51,11 +51,11 @@ customElements.define(
           h("a", { class: "button", href: `/logs?of=${task.id}` }, icon("logs"), "Logs"),
           stateOf(task) === "running" && may("operator") && h("a", { class: "button", href: `/shell/${task.id}` }, icon("shell"), "Shell"),
         ),
-        h("div", { class: "stack" }, condition.why && this.#why(task, condition), this.#facts(this.#whole?.id === task.id ? this.#whole : task), this.#before(task)),
+        h("div", { class: "stack" }, condition.why && this.#reason(task, condition), this.#facts(this.#fullTask?.id === task.id ? this.#fullTask : task), this.#otherTasks(task)),
       ];
     }
 
-    #why(task, { tone, why }) {
+    #reason(task, { tone, why }) {
       return h("div", { class: `trouble${tone === "bad" ? "" : " going"}`, key: "why" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, why), stateOf(task) === "failed" && lastLines(task.id)));
     }
 
@@ -68,12 +68,12 @@ customElements.define(
           ["Node", nodeLink(task.node_id)],
           ["Message", status.message && status.message !== stateOf(task) ? status.message : ""],
           ["Health", status.health],
-          ["Created", when(task.meta?.created_at)],
-          ["Started", when(status.started_at)],
-          ["Running since", when(status.running_since)],
-          ["Finished", when(status.finished_at)],
+          ["Created", formatTime(task.meta?.created_at)],
+          ["Started", formatTime(status.started_at)],
+          ["Running since", formatTime(status.running_since)],
+          ["Finished", formatTime(status.finished_at)],
           ["Exit code", status.exit_code === undefined ? "" : `${status.exit_code}${status.oom_killed ? " (out of memory)" : ""}`],
-          ["Desired state", wantedOf(task)],
+          ["Desired state", desiredStateOf(task)],
           ["Addresses", (task.networks ?? []).flatMap((each) => (each.addresses ?? []).map((address) => h("p", { key: address }, h("code", {}, address.split("/")[0]), " ", h("span", { class: "muted" }, nameOf(cluster.get("network", each.network_id))))))],
           ["Container", status.container_id && h("span", { class: "mono" }, status.container_id.slice(0, 24))],
           ["ID", h("span", { class: "mono" }, task.id)],
@@ -81,12 +81,12 @@ customElements.define(
       );
     }
 
-    #before(task) {
-      const same = cluster
+    #otherTasks(task) {
+      const others = cluster
         .tasksOf(task.service_id)
         .filter((each) => each.id !== task.id && (task.slot ? each.slot === task.slot : each.node_id === task.node_id))
         .sort((a, b) => (b.meta?.created_at ?? 0) - (a.meta?.created_at ?? 0));
-      if (same.length === 0) return null;
+      if (others.length === 0) return null;
       return h(
         "section",
         { class: "card", key: "before", "aria-label": "Other tasks in this slot" },
@@ -98,7 +98,7 @@ customElements.define(
           h(
             "tbody",
             {},
-            same.map((each) =>
+            others.map((each) =>
               h(
                 "tr",
                 { key: each.id },

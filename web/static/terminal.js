@@ -5,7 +5,7 @@ import { plain } from "./logtext.js";
 import { terminal } from "./xterm.js";
 
 const query = new URLSearchParams(location.search);
-const place = document.getElementById("terminal");
+const container = document.getElementById("terminal");
 const tokens = getComputedStyle(parent.document.documentElement);
 const token = (name) => tokens.getPropertyValue(name).trim();
 const bytes = new TextEncoder();
@@ -25,11 +25,11 @@ function theme() {
   return { ...Object.fromEntries(inks), ...own };
 }
 
-function tell(message) {
+function postToParent(message) {
   parent.postMessage(message, location.origin);
 }
 
-function typed(data) {
+function sendInput(data) {
   stream.send(bytes.encode(data));
 }
 
@@ -37,7 +37,7 @@ function typed(data) {
 function isForShell(event) {
   if (event.type !== "keydown") return true;
   if (event.key === "Escape" && event.shiftKey) {
-    tell({ leave: true });
+    postToParent({ leave: true });
     return false;
   }
   if (event.key.toLowerCase() === "c" && event.ctrlKey && screen.hasSelection()) {
@@ -50,23 +50,23 @@ function isForShell(event) {
 }
 
 /** A line-based terminal, used when xterm.js is missing. */
-function simple() {
+function lineTerminal() {
   const output = document.createElement("pre");
   const input = document.createElement("input");
   const decoder = new TextDecoder();
   input.setAttribute("aria-label", "Shell input");
   input.placeholder = "Shell input";
   input.onkeydown = (event) => {
-    if (event.key === "Enter") typed(`${input.value}\r`);
-    else if (event.key === "c" && event.ctrlKey && input.selectionStart === input.selectionEnd) typed("\x03");
-    else if (event.key === "d" && event.ctrlKey) typed("\x04");
+    if (event.key === "Enter") sendInput(`${input.value}\r`);
+    else if (event.key === "c" && event.ctrlKey && input.selectionStart === input.selectionEnd) sendInput("\x03");
+    else if (event.key === "d" && event.ctrlKey) sendInput("\x04");
     else return;
     event.preventDefault();
     input.value = "";
   };
-  place.className = "plain";
-  place.append(output, input);
-  tell({ missing: true });
+  container.className = "plain";
+  container.append(output, input);
+  postToParent({ missing: true });
   return {
     write(data, done) {
       const text = decoder.decode(data, { stream: true }).replaceAll("\r\n", "\n");
@@ -79,7 +79,7 @@ function simple() {
   };
 }
 
-async function begin() {
+async function start() {
   let size = null;
   const resized = ({ rows, cols }) => {
     size = { rows, cols };
@@ -87,26 +87,26 @@ async function begin() {
   };
   const options = { theme: theme(), fontFamily: token("--mono"), fontSize: 14, scrollback: 10_000, cursorBlink: true, minimumContrastRatio: 4.5 };
   try {
-    screen = await terminal(place, options, { input: typed, binary: (data) => stream.send(Uint8Array.from(data, (each) => each.charCodeAt(0))), resize: resized });
+    screen = await terminal(container, options, { input: sendInput, binary: (data) => stream.send(Uint8Array.from(data, (each) => each.charCodeAt(0))), resize: resized });
     screen.attachCustomKeyEventHandler(isForShell);
     screen.fit();
   } catch {
-    screen = simple();
+    screen = lineTerminal();
   }
-  const wanted = new URLSearchParams({ command: query.get("command") ?? "", user: query.get("user") ?? "" });
-  stream = socket(`/api/shell/${encodeURIComponent(query.get("task"))}?${wanted}`, {
+  const parameters = new URLSearchParams({ command: query.get("command") ?? "", user: query.get("user") ?? "" });
+  stream = socket(`/api/shell/${encodeURIComponent(query.get("task"))}?${parameters}`, {
     opened() {
       if (size) stream.send(size);
       screen.focus();
-      tell({ open: true });
+      postToParent({ open: true });
     },
     message(data) {
       if (data instanceof ArrayBuffer) screen.write(new Uint8Array(data), () => stream.send({ drawn: data.byteLength }));
-      else tell({ ended: `The shell exited${data.exit ? ` with code ${data.exit}` : ""}.` });
+      else postToParent({ ended: `The shell exited${data.exit ? ` with code ${data.exit}` : ""}.` });
     },
-    closed: (reason) => tell({ closed: reason || "The connection to the shell was closed." }),
+    closed: (reason) => postToParent({ closed: reason || "The connection to the shell was closed." }),
   });
 }
 
 addEventListener("keydown", () => parent.dispatchEvent(new Event("activity")), true);
-begin();
+start();

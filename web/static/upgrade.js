@@ -1,6 +1,6 @@
 // <node-upgrade node="ID">: the current step of a node's upgrade, or why its last upgrade failed.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { h, render } from "./dom.js";
 import { icon } from "./icons.js";
 import { elapsed } from "./parts.js";
@@ -16,7 +16,7 @@ customElements.define(
 
     async connectedCallback() {
       // The agent does not answer while it restarts: keep showing the last step.
-      const found = await ask("GET", `/api/nodes/${this.getAttribute("node")}/upgrade`).catch(() => null);
+      const found = await fetchJson("GET", `/api/nodes/${this.getAttribute("node")}/upgrade`).catch(() => null);
       if (!this.isConnected) return;
       if (found) render(this, view(found));
       clearTimeout(this.#timer);

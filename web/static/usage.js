@@ -11,13 +11,13 @@ let known = {};
 
 /** Returns `{cpu, memory, disk, disk_size, hour}` in cores and bytes, or undefined. `hour` has a value per minute of each series.
  * The kinds are "service", "task", "node" (its containers) and "machine" (the node's whole machine). */
-export function use(kind, id) {
+export function usageOf(kind, id) {
   return known[kind]?.[id];
 }
 
 /** Returns the usage of a node's machine. An agent before 0.3.0 reports only its containers: then `containers` is true. */
-export function useOfNode(id) {
-  return use("machine", id) ?? (use("node", id) && { ...use("node", id), containers: true });
+export function usageOfNode(id) {
+  return usageOf("machine", id) ?? (usageOf("node", id) && { ...usageOf("node", id), containers: true });
 }
 
 /** Streams usage, including each task of the `services` and the last hour of the ids in `hours`. Returns a function that stops it. */
@@ -25,7 +25,7 @@ export function follow(services = [], hours = services) {
   let stream = null;
   let timer = 0;
   let minute = 0;
-  const begin = () => {
+  const connect = () => {
     known = {};
     minute = Date.now();
     stream = socket(`/api/figures?${new URLSearchParams([...services.map((id) => ["service", id]), ...hours.map((id) => ["hour", id])])}`, {
@@ -33,14 +33,14 @@ export function follow(services = [], hours = services) {
         const nextMinute = Date.now() - minute >= 60000;
         if (nextMinute) minute = Date.now();
         for (const [kind, byId] of Object.entries(found)) {
-          known[kind] = Object.fromEntries(Object.entries(byId).map(([id, now]) => [id, withHour(now, use(kind, id), nextMinute)]));
+          known[kind] = Object.fromEntries(Object.entries(byId).map(([id, now]) => [id, withHour(now, usageOf(kind, id), nextMinute)]));
         }
         cluster.changed("usage");
       },
-      closed: () => (timer = setTimeout(begin, RETRY)),
+      closed: () => (timer = setTimeout(connect, RETRY)),
     });
   };
-  begin();
+  connect();
   return () => {
     clearTimeout(timer);
     stream.close();

@@ -1,6 +1,6 @@
 // The Users view, for administrators.
 
-import { act, ask, posting } from "./api.js";
+import { act, fetchJson, posting } from "./api.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { confirm, form } from "./notices.js";
@@ -13,8 +13,8 @@ const PASSWORD = { name: "password", label: "Password", type: "password", hint: 
 customElements.define(
   "view-users",
   class extends View {
-    #people = null;
-    #trouble = "";
+    #users = null;
+    #error = "";
 
     opened() {
       this.#load();
@@ -22,23 +22,23 @@ customElements.define(
 
     async #load() {
       try {
-        this.#people = await ask("GET", "/api/people");
+        this.#users = await fetchJson("GET", "/api/people");
       } catch (error) {
-        this.#trouble = error.message;
+        this.#error = error.message;
       }
       this.update();
     }
 
-    async #done(work) {
+    async #reloadAfter(work) {
       if (await work) await this.#load();
     }
 
     render() {
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Users"), h("button", { class: "button", onclick: () => this.#create() }, icon("plus"), "New user")),
-        this.#trouble && h("p", { class: "bad-text" }, this.#trouble),
-        this.#people?.length === 0 && empty("There are no users yet.", h("p", { class: "muted" }, "The command line on a manager, and any context without a user, has full access.")),
-        this.#people?.length > 0 && this.#list(),
+        this.#error && h("p", { class: "bad-text" }, this.#error),
+        this.#users?.length === 0 && empty("There are no users yet.", h("p", { class: "muted" }, "The command line on a manager, and any context without a user, has full access.")),
+        this.#users?.length > 0 && this.#list(),
       ];
     }
 
@@ -47,13 +47,13 @@ customElements.define(
         "table",
         { class: "list folds" },
         h("thead", {}, h("tr", {}, ["Name", "Roles", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
-        h("tbody", {}, this.#people.map((person) => this.#row(person))),
+        h("tbody", {}, this.#users.map((person) => this.#row(person))),
       );
       return h("section", { class: "card", "aria-label": "Users" }, table);
     }
 
     #row({ name, roles, created_at }) {
-      const tool = (title, picture, work) => h("button", { class: "round", title, "aria-label": `${title}: ${name}`, onclick: () => this.#done(work()) }, icon(picture));
+      const tool = (title, iconName, work) => h("button", { class: "round", title, "aria-label": `${title}: ${name}`, onclick: () => this.#reloadAfter(work()) }, icon(iconName));
       return h(
         "tr",
         { key: name },
@@ -66,7 +66,7 @@ customElements.define(
 
     async #create() {
       const fields = [{ name: "name", label: "Name", required: true }, { name: "roles", label: "Roles", value: "viewer", required: true, hint: HINT }, { ...PASSWORD, hint: "At least 15 characters. Without a password, the user can use only the command line." }];
-      await this.#done(form("New user", fields, { yes: "Create", submit: posting("/api/people", ({ name }) => `Created ${name}.`, { create: true }) }));
+      await this.#reloadAfter(form("New user", fields, { yes: "Create", submit: posting("/api/people", ({ name }) => `Created ${name}.`, { create: true }) }));
     }
   },
 );

@@ -1,24 +1,24 @@
 // The Volumes view: each volume's node, size and services.
 
-import { act, ask, posting } from "./api.js";
+import { act, fetchJson, posting } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
-import { confirm, fail, form } from "./notices.js";
-import { badge, elapsed, empty, linkTo, nodeLink, since, size, span, stackOf, stateOfNode } from "./parts.js";
+import { confirm, form, notifyError } from "./notices.js";
+import { badge, elapsed, empty, formatDuration, linkTo, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
 
 const SLOT_OF = "pyswarm.slot-of";
 
-function users(volume) {
+function servicesUsing(volume) {
   const names = new Set([volume.spec.name, volume.spec.labels?.[SLOT_OF]]);
   return cluster.all("service").filter((service) => (service.spec.task?.container?.mounts ?? []).some((mount) => (mount.type ?? "volume") === "volume" && names.has(mount.source)));
 }
 
-function about(copy) {
+function describeCopy(copy) {
   const text = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size unknown";
   return copy.use && copy.copied_at ? [`${text} from `, since(copy.copied_at), " ago"] : text;
 }
@@ -29,13 +29,13 @@ customElements.define(
     watches = ["volume", "service", "node", "status"];
     ticks = true;
     #copies = null; // the copies that the nodes last reported
-    #asked = "";
+    #loadedVersion = "";
 
-    #ask() {
+    #loadCopies() {
       const version = `${cluster.version("volume")} ${cluster.all("node").map(stateOfNode)}`;
-      if (this.#asked === version || !cluster.synced) return;
-      this.#asked = version;
-      ask("GET", "/api/volumes/copies").then(
+      if (this.#loadedVersion === version || !cluster.synced) return;
+      this.#loadedVersion = version;
+      fetchJson("GET", "/api/volumes/copies").then(
         (found) => {
           this.#copies = found.copies;
           this.update();
@@ -45,7 +45,7 @@ customElements.define(
     }
 
     render() {
-      this.#ask();
+      this.#loadCopies();
       const [name] = this.route.parts;
       title(name ?? "Volumes");
       const volumes = cluster.all("volume").filter((each) => name === undefined || each.spec.name === name);
@@ -75,8 +75,8 @@ customElements.define(
         "tr",
         { key: volume.id },
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, volume.spec.name), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
-        h("td", { "data-label": "Data" }, h("div", {}, this.#place(volume, copies))),
-        h("td", { "data-label": "Used by" }, h("div", {}, users(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
+        h("td", { "data-label": "Data" }, h("div", {}, this.#location(volume, copies))),
+        h("td", { "data-label": "Used by" }, h("div", {}, servicesUsing(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
         h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer} (running)` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
           "td",
@@ -92,8 +92,8 @@ customElements.define(
       );
     }
 
-    #place(volume, copies) {
-      const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, about(copy))));
+    #location(volume, copies) {
+      const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, describeCopy(copy))));
       if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "not on any node yet"));
       const { progress, trouble } = cluster.status("volume", volume.id);
       if (volume.move) {
@@ -118,7 +118,7 @@ function homeIsLost(volume) {
 /** Asks for one of the other ready nodes and posts it to the volume's `action`. Nodes with the newest copies come first. */
 function chooseNode(volume, action, { heading, label = nameOf, done, ...options }) {
   const nodes = cluster.all("node").filter((node) => node.id !== volume.node_id && stateOfNode(node) === "ready");
-  if (nodes.length === 0) return fail("No other node is ready.");
+  if (nodes.length === 0) return notifyError("No other node is ready.");
   nodes.sort((a, b) => copiedAt(volume, b) - copiedAt(volume, a));
   const field = { name: "node", label: "Node", value: nodes[0].id, options: nodes.map((node) => ({ value: node.id, label: label(node) })) };
   return form(heading, [field], { ...options, submit: posting(`/api/volumes/${volume.id}/${action}`, () => done) });
@@ -135,7 +135,7 @@ export function failOver(volume) {
   return chooseNode(volume, "fail-over", {
     heading: `Start the services of ${volume.spec.name} on another node`,
     text: "The services start from that node's copy, without anything written since. If the node has no copy, the volume starts empty. The data on the failed node is not deleted.",
-    label: (node) => `${nameOf(node)}: ${copiedAt(volume, node) ? `copy from ${span(cluster.now() - copiedAt(volume, node))} ago` : "no copy, starts empty"}`,
+    label: (node) => `${nameOf(node)}: ${copiedAt(volume, node) ? `copy from ${formatDuration(cluster.now() - copiedAt(volume, node))} ago` : "no copy, starts empty"}`,
     yes: "Start there",
     danger: true,
     done: `Starting the services of ${volume.spec.name}.`,
@@ -143,7 +143,7 @@ export function failOver(volume) {
 }
 
 export function restore(volume) {
-  const text = `The services start from the backup of ${span(cluster.now() - volume.backups.at)} ago, without anything written since.`;
+  const text = `The services start from the backup of ${formatDuration(cluster.now() - volume.backups.at)} ago, without anything written since.`;
   return chooseNode(volume, "restore", { heading: `Restore ${volume.spec.name}`, text, yes: "Restore", danger: true, done: `Restoring ${volume.spec.name}.` });
 }
 
