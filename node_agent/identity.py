@@ -41,18 +41,18 @@ class Identity:
         self,
         *,
         config: Callable[[], NodeConfig],
-        take_role: Callable[[str], None],
+        apply_role: Callable[[str], None],
         renew: Callable[[str], Awaitable[IssueResponse]],
         changed: Callable[[], None],
         clock: Clock,
     ) -> None:
         """Create the manager of the node's identity.
 
-        `config` returns the node's current settings, and `take_role` stores a new role in them. `renew`
+        `config` returns the node's current settings, and `apply_role` stores a new role in them. `renew`
         requests a certificate from the CA. `changed` is called after the certificate or the role has changed.
         """
         self._config = config
-        self._apply_role = take_role
+        self._apply_role = apply_role
         self._renew = renew
         self._changed = changed
         self._clock = clock

@@ -387,7 +387,7 @@ class NetworkPort(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wanted:
+class LogSelection:
     """Selects the lines to read from a log."""
 
     follow: bool = False
@@ -409,11 +409,11 @@ class Wanted:
 class LogPort(Protocol):
     """Reads and follows container logs: conmon's files, including rotated ones."""
 
-    def read(self, task_id: str, wanted: Wanted) -> AsyncIterator[LogLine]:
+    def read(self, task_id: str, wanted: LogSelection) -> AsyncIterator[LogLine]:
         """Yield the selected lines in order, starting with the rotated files."""
         ...
 
-    def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
+    def batches(self, task_id: str, wanted: LogSelection) -> AsyncIterator[Sequence[bytes]]:
         """Yield the selected lines of a task's log in batches, raw as stored and without newlines.
 
         See `pyswarm.logs.batches`.

@@ -184,7 +184,7 @@ class Agent:
             self._paths.run,
             self._worker.tasks,
             self._worker.volumes,
-            self._worker.end,
+            self._worker.stop_task,
             self._runtime.kill_command,
         )
 
@@ -200,7 +200,7 @@ class Agent:
         self._fence.task_changed()
 
     def _new_freezer(self) -> VolumeFreezer:
-        return VolumeFreezer(self._paths.run / "still", self._storage.uses.of, self._worker)
+        return VolumeFreezer(self._paths.run / "still", self._storage.uses.users_of, self._worker)
 
     def _session(self) -> Session:
         container_files = ContainerFiles(self._paths, self._worker, self._images, self._storage)
@@ -263,7 +263,7 @@ class Agent:
         )
         self._identity = Identity(
             config=lambda: self._config,
-            take_role=lambda role: self._save_settings(role=role),
+            apply_role=lambda role: self._save_settings(role=role),
             renew=session.renew,
             changed=session.reconnect,
             clock=self._clock,
@@ -520,7 +520,7 @@ class Agent:
         async with asyncio.TaskGroup() as group:
             while True:
                 tasks = self._worker.tasks()
-                self._forwarder.keep(tasks, group)
+                self._forwarder.start_readers(tasks, group)
                 if with_socket := [task for task in tasks.values() if engine_socket.mounted(task)]:
                     await asyncio.to_thread(engine_socket.renew, self._paths, with_socket)
                 for task_id, task in tasks.items():

@@ -8,7 +8,7 @@ import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 
 from node_agent.commands.run import Commands
-from node_agent.interfaces import ExecInput, ExecRequest, LogPort, RuntimePort, Wanted
+from node_agent.interfaces import ExecInput, ExecRequest, LogPort, LogSelection, RuntimePort
 from pyswarm.api import (
     AnswerInput,
     AnswerMessage,
@@ -70,7 +70,7 @@ class StreamHandlers:
     # ------------------------------------------------------------------------------ logs
 
     async def _read(self, task_id: str, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-        wanted = Wanted(
+        wanted = LogSelection(
             follow=request.follow,
             tail=request.tail,
             since=request.since,

@@ -35,7 +35,7 @@ class Tables:
         self.ingress: tuple[IngressPort, ...] = ()
         self.proxy = NO_DOMAINS
 
-    def take(self, assignments: Assignments) -> None:
+    def update(self, assignments: Assignments) -> None:
         """Update the network tables from the managers' assignments, which are a complete set or a delta.
 
         Raises Unavailable if a delta refers to an unknown network; the caller must then reopen the stream,

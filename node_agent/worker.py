@@ -217,7 +217,7 @@ class Worker:
         """
         self.started(task_id).stop_overrides = overrides
 
-    def end(self, task_id: str, grace: float) -> None:
+    def stop_task(self, task_id: str, grace: float) -> None:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
         if supervisor.desired < TaskState.SHUTDOWN:
@@ -322,7 +322,7 @@ class Worker:
             ) from None
 
     def _take_over(self, assignments: Assignments) -> None:
-        self._dependencies.take(assignments)
+        self._dependencies.update(assignments)
         self._unsaved.set()
 
     def _assign(self, task: Task) -> None:

@@ -54,9 +54,9 @@ class Status:
     """None if the object is healthy."""
     fixes: Sequence[Fix] = ()
     notice: str = ""
-    """Something to know about a healthy service."""
+    """A notice about a healthy service, such as that its last update was rolled back."""
     going: bool = False
-    """Whether it is only converging or has a minor warning."""
+    """Whether the object is only converging or has a minor warning."""
 
 
 class Viewer:

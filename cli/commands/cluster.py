@@ -36,7 +36,7 @@ JOIN_HINT = """To add a {role} to this swarm, run the following command:
 
 If pyswarm is not installed on that machine yet, first run:
 
-    {way}
+    {install_command}
 """
 
 
@@ -44,7 +44,7 @@ def join_hint(role: str, token: str, address: str) -> str:
     """Return the instructions for joining another machine to the cluster."""
     from cli.machine import source
 
-    return JOIN_HINT.format(role=role, token=token, address=address, way=source.install_command())
+    return JOIN_HINT.format(role=role, token=token, address=address, install_command=source.install_command())
 
 
 _agent_options = option_set(

@@ -290,8 +290,8 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
 async def _follow(
     client: Client, request: DeployRequest, response: DeployResponse, options: Mapping[str, Any]
 ) -> None:
-    """Show the deploy's progress until its services have converged. What that needs is imported only now, while the
-    cluster is already working."""
+    """Show the deploy's progress until its services have converged. The modules for that are imported only now, while
+    the cluster is already working."""
     from cli.commands.service import converge
     from cli.releases import rollout
     from compose.deployment import waited_for

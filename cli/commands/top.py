@@ -57,7 +57,7 @@ class Rates:
     _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
     _rates: dict[str, tuple[float, float]] = field(default_factory=dict[str, tuple[float, float]])
 
-    def of(self, now: ContainerStats) -> tuple[float, float]:
+    def throughput(self, now: ContainerStats) -> tuple[float, float]:
         last = self._last.get(now.task_id)
         if last is None or now.timestamp > last.timestamp:
             self._last[now.task_id] = now
@@ -109,7 +109,7 @@ class Watch:
     def _add(self, use: ResourceUsage, stats: ContainerStats | None, task: Task) -> None:
         if stats is None:
             return
-        received, sent = self._rates.of(stats)
+        received, sent = self._rates.throughput(stats)
         use.cpu += self._shares.share(stats, task.status.started_at)
         use.memory += stats.memory
         use.received += received

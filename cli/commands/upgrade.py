@@ -55,7 +55,7 @@ async def upgrade(
     clock = current_app().clock
     status = StatusLine(sys.stderr, clock)
     with tempfile.TemporaryDirectory() as name:
-        chosen = packages.chosen(what, Path(name))
+        chosen = packages.resolve(what, Path(name))
         run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
         async with run_concurrently(status.tick()):
             try:

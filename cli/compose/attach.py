@@ -71,7 +71,7 @@ class Foreground:
         even if no container is left. If one of them fails, its error is raised.
         """
         shown = [each for each in self._services() if short_name(each) in self._shown]
-        printer = Printer(shown, apart=True, **self._options)
+        printer = Printer(shown, split_streams=True, **self._options)
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
         log = LogFollower(self._scope.client, request, printer.write)
         with handling(INTERRUPTS, lambda _: self._interrupt()):
@@ -80,7 +80,7 @@ class Foreground:
                 click.echo(f"Attaching to {', '.join(names)}")
             following = [log.follow()] if shown else []
             async with run_concurrently(*following, *work) as running:
-                await self._watch(running, stay=bool(work))
+                await self._watch(running, keep_running=bool(work))
                 if shown:
                     await log.drain(1.2)
                 return self._code()
@@ -92,8 +92,8 @@ class Foreground:
         self._interrupts += 1
         self._interrupted.set()
 
-    async def _watch(self, running: Sequence[asyncio.Future[None]], *, stay: bool) -> None:
-        """Wait until all containers have been stopped or, unless `stay` is set, have exited without a pending
+    async def _watch(self, running: Sequence[asyncio.Future[None]], *, keep_running: bool) -> None:
+        """Wait until all containers have been stopped or, unless `keep_running` is set, have exited without a pending
         restart."""
         while True:
             await self._scope.refresh()
@@ -106,7 +106,7 @@ class Foreground:
                 click.echo("Aborting on container exit...", err=True)
                 await self._stop()
                 return
-            if all_exited and not stay:
+            if all_exited and not keep_running:
                 return
             for work in running:
                 if work.done():
@@ -136,7 +136,7 @@ class Foreground:
         found = startup_status(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._unhealthy):
             raise NotStarted("\n".join(problems))
-        return not found.waiting and all(each.over for each in selected)
+        return not found.waiting and all(each.has_finished for each in selected)
 
     def _aborts_others(self, container: Container) -> bool:
         """Return whether this container's exit should stop the others."""

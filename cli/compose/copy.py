@@ -76,7 +76,7 @@ def _targets(scope: Scope, service: str, index: int, all_replicas: bool) -> list
     if not all_replicas:
         return [scope.running(service, index)]
     found = containers(scope.chosen([service], one_offs=True), scope.tasks)
-    return [each.task for each in found if each.runs]
+    return [each.task for each in found if each.is_running]
 
 
 async def _is_directory(scope: Scope, task: Task, path: str) -> bool:

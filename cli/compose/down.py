@@ -186,7 +186,7 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
     found = containers(scope.chosen(names), scope.tasks)
     verb = "Pausing" if paused else "Unpausing"
     for container in found:
-        if not container.runs or container.task.status.paused == paused:
+        if not container.is_running or container.task.status.paused == paused:
             continue
         if settings().dry_run:
             report_step("Container", container.name, verb)
@@ -207,7 +207,7 @@ async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. A container killed with SIGKILL is not restarted."""
     chosen = scope.chosen(names, one_offs=not names)
-    running = [container for container in containers(chosen, scope.tasks) if container.runs]
+    running = [container for container in containers(chosen, scope.tasks) if container.is_running]
     if not running:
         warn("no container to kill")
     if settings().dry_run:

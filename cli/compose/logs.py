@@ -40,12 +40,17 @@ class Printer:
         prefix: bool = True,
         colours: bool = False,
         timestamps: bool = False,
-        apart: bool = False,
+        split_streams: bool = False,
     ) -> None:
-        """Create the printer. With `apart`, the containers' stderr goes to standard error, as in `compose
+        """Create the printer. With `split_streams`, the containers' stderr goes to standard error, as in `compose
         up`; otherwise everything goes to standard output, as in `compose logs`.
         """
-        self._prefix, self._colours, self._timestamps, self._apart = prefix, colours, timestamps, apart
+        self._prefix, self._colours, self._timestamps, self._split_streams = (
+            prefix,
+            colours,
+            timestamps,
+            split_streams,
+        )
         self._names: dict[str, str] = {}
         self._colour: dict[str, str] = {}
         self._width = 0
@@ -70,7 +75,7 @@ class Printer:
                 head = f"{self._colour.get(message.service_id, '')}{head}{RESET}"
         if self._timestamps:
             head += f"{rfc3339_nanos(message.nanos)} "
-        out = (sys.stderr if self._apart and message.stream == "stderr" else sys.stdout).buffer
+        out = (sys.stderr if self._split_streams and message.stream == "stderr" else sys.stdout).buffer
         for line in message.data.removesuffix(b"\n").split(b"\n"):
             out.write(head.encode() + line + b"\n")
         out.flush()

@@ -317,7 +317,7 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
         if not members:
             raise NotFound(f"no containers for project {scope.name}: {', '.join(names)}")
         for each in members:
-            if not each.over or each.task.id in reported:
+            if not each.has_finished or each.task.id in reported:
                 continue
             reported[each.task.id] = exit_code(each.task)
             click.echo(f'container "{each.name}" exited with status code {exit_code(each.task)}')

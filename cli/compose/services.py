@@ -241,7 +241,7 @@ async def start_services(scope: Scope, services: Sequence[Service]) -> list[str]
 async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
     """Restart a service's containers and wait until all are running. Running containers keep their writable layer."""
     members = service_containers(service, scope.tasks)
-    running = [each for each in members if each.runs]
+    running = [each for each in members if each.is_running]
     if service.spec.stopped or len(running) < max(1, len(members)):
         old = {each.task.id for each in members}
         await scope.amend(service, local.started, force=True)

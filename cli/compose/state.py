@@ -41,12 +41,12 @@ class Container:
         return self.name.removeprefix(f"{self.task.service_labels.get(STACK_LABEL, '')}-")
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Return whether the container has a running process, healthy or not."""
         return stage(self.task) in ("started", "healthy")
 
     @property
-    def over(self) -> bool:
+    def has_finished(self) -> bool:
         """Return whether the container has exited and will not be restarted."""
         return terminal(self.task.status.state) and not self.restarts
 
@@ -133,7 +133,7 @@ def has_exited_container(service: Service, tasks: Sequence[Task]) -> bool:
     """Return whether a service that should be running has a container that exited and will not restart. `up` and
     `start` recreate such a service."""
     return desired_count(service) > 0 and any(
-        container.over for container in service_containers(service, tasks)
+        container.has_finished for container in service_containers(service, tasks)
     )
 
 

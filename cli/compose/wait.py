@@ -130,7 +130,7 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
             if target is None or not dependency.required:
                 continue
             for container in service_containers(target, tasks):
-                if not container.over or not up_to_date(target, container.task):
+                if not container.has_finished or not up_to_date(target, container.task):
                     continue
                 completed = dependency.condition == "service_completed_successfully"
                 if completed and exit_code(container.task) == 0:

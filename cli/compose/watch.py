@@ -320,7 +320,7 @@ class Watcher:
 
     def _tasks(self, name: str) -> list[Task]:
         found = containers(self._services(name), self._scope.tasks)
-        return [each.task for each in found if each.runs]
+        return [each.task for each in found if each.is_running]
 
     def _is_starting(self, name: str) -> bool:
         """Return whether a container of the service is still starting."""

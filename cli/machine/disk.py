@@ -44,8 +44,8 @@ def check_state_directory(state: Path) -> None:
 
 
 def create_state_directory(state: Path) -> None:
-    """Create it, accessible only to root. A directory that also holds the user's files keeps its mode; pyswarm's
-    entries in it have private modes of their own."""
+    """Create the state directory, accessible only to root. A directory that also holds the user's files keeps its mode;
+    pyswarm's entries in it have private modes of their own."""
     state.mkdir(mode=0o700, parents=True, exist_ok=True)
     if state == STATE_DIR or not _is_shared(state):
         state.chmod(0o700)

@@ -25,7 +25,7 @@ class Packages:
     files: tuple[Path, ...]
 
 
-def chosen(sources: Sequence[str], scratch: Path) -> Packages:
+def resolve(sources: Sequence[str], scratch: Path) -> Packages:
     """Return the packages that the arguments stand for: files, one version to download, or (without arguments) the
     version that is installed on this machine."""
     if not sources:

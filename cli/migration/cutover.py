@@ -228,14 +228,14 @@ class Cutover:
         self._report(f"{self._names} cannot be migrated: {cause}\nReturning to Docker")
         try:
             try:
-                await self.revert(carry=True, urgent=True)
+                await self.revert(copy_back=True, urgent=True)
             except PyswarmError as error:
                 if self._record.phase != Phase.RETURNING:
                     raise
                 self._report(
                     f"warning: the data written in pyswarm cannot be copied back: {str(error).splitlines()[0]}"
                 )
-                await self.revert(carry=False)
+                await self.revert(copy_back=False)
         except (PyswarmError, OSError) as error:
             return Unavailable(
                 f"the migration of {self._names} failed, and so did the return to Docker: {error}"
@@ -246,9 +246,9 @@ class Cutover:
 
     # ---------------------------------------------------------------------------------- back to Docker
 
-    async def revert(self, *, carry: bool, urgent: bool = False) -> None:
-        """Let Docker run the group again, from whichever phase it is in. With `carry`, the data written in pyswarm is
-        copied back. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
+    async def revert(self, *, copy_back: bool, urgent: bool = False) -> None:
+        """Let Docker run the group again, from whichever phase it is in. With `copy_back`, the data written in pyswarm
+        is copied back. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
         copied: Sequence[VolumeCopy] = ()
         if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
             if not self._record.suffix:
@@ -256,19 +256,19 @@ class Cutover:
                 self._record = replace(self._record, suffix=f".kept-{now:%Y%m%d-%H%M%S}")
                 self._enter(self._record.phase)
             if not urgent:
-                copied = await self._prepare_return(carry=carry)
+                copied = await self._prepare_return(copy_back=copy_back)
             self._enter(Phase.RETURNING)
         try:
-            await self._return(copied, carry=carry)
+            await self._return(copied, copy_back=copy_back)
         except PyswarmError as error:
             hint = f"Fix that, and run `pyswarm migrate --back {self._names}`"
-            if self._record.phase == Phase.RETURNING and carry:
+            if self._record.phase == Phase.RETURNING and copy_back:
                 hint += "; with --discard-changes, Docker continues with the data that it had before the migration"
             raise type(error)(f"{error}\n{self._names} may be down. {hint}") from None
         await self._docker.wait_until_serving()
         self._report(f"Docker runs {self._names} again")
 
-    async def _prepare_return(self, *, carry: bool) -> Sequence[VolumeCopy]:
+    async def _prepare_return(self, *, copy_back: bool) -> Sequence[VolumeCopy]:
         """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those volumes."""
         try:
             removed, restarted = await self._docker.survey()
@@ -277,7 +277,7 @@ class Cutover:
                     f"Docker no longer has {', '.join(removed)}, so there is nothing to go back to"
                 )
             await self._report_new_volumes()
-            if not carry:
+            if not copy_back:
                 return ()
             if restarted:
                 raise Conflict(
@@ -294,11 +294,11 @@ class Cutover:
             raise type(error)(f"{self._names} stays in pyswarm: {error}") from None
         return changed
 
-    async def _return(self, copied: Sequence[VolumeCopy], *, carry: bool) -> None:
+    async def _return(self, copied: Sequence[VolumeCopy], *, copy_back: bool) -> None:
         if self._record.phase == Phase.RETURNING:
             await self._stop_pyswarm()
             spares: list[Spare] = []
-            if carry:
+            if copy_back:
                 await self._check_homes()
                 spares = await self._fill_spares(copied)
             else:

@@ -101,7 +101,7 @@ class Session:
                 f"the settings from before the migration and {data}?"
             )
             for record in records:
-                await self._cutover(client, record).revert(carry=carry)
+                await self._cutover(client, record).revert(copy_back=carry)
 
     async def _continue(self, client: Client, record: Record) -> None:
         if record.phase == Phase.STARTING:
@@ -111,7 +111,7 @@ class Session:
             _print(
                 f"The migration of {names(record.group)} was interrupted before pyswarm ran it, and starts over"
             )
-            await self._cutover(client, record).revert(carry=False)
+            await self._cutover(client, record).revert(copy_back=False)
         elif record.phase == Phase.MIGRATED:
             click.echo(report.state_line(record))
         else:

@@ -57,7 +57,7 @@ async def show_addresses(
     if any(each.tls == "cluster" for each in found):
         warn(
             "Domains that are not public get their certificate from the cluster's own CA. "
-            "To trust it, get its root certificate with `pyswarm domain ca`."
+            "To trust it, print its root certificate with `pyswarm domain ca`."
         )
     for domain in found:
         write(

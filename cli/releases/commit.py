@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 TIMEOUT = 2.0
-"""Seconds after which a git command is given up. The deploy then records no commit."""
+"""The timeout of a git command, in seconds. After a timeout, the deploy records no commit."""
 
 
 def checked_out(directory: Path) -> tuple[str, str]:

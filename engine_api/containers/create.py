@@ -52,7 +52,7 @@ async def create(call: Call) -> web.Response:
     try:
         spec = await _resolve_references(call.client, spec)
         shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
-        spec = replace(spec, asked=extra_fields.leftover(body, shown))
+        spec = replace(spec, asked=extra_fields.unrepresented(body, shown))
         async with naming.docker_name_conflict(call.client, name):
             id = await _create_record(call.client, spec)
     except NotFound as error:

@@ -27,7 +27,7 @@ ENDPOINT = ("IPAMConfig", "Links")
 """Endpoint fields that a network attachment does not fully capture."""
 
 
-def leftover(body: Json, shown: Json) -> str:
+def unrepresented(body: Json, shown: Json) -> str:
     """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` could not reconstruct from the
     container's spec; "" if there are none."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
@@ -79,8 +79,8 @@ def _different(requested: Json, shown: Json) -> dict[str, Any]:
     }
 
 
-def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
-    """Merge the fields stored by `leftover` into an `inspect` response."""
+def merge_into(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
+    """Merge the fields stored by `unrepresented` into an `inspect` response."""
     if not kept:
         return dict(shown)
     extra = cast("Mapping[str, Json]", json.loads(kept))

@@ -53,7 +53,7 @@ async def ls(call: Call) -> web.StreamResponse:
                     call.backend.config.state_dir,
                     written,
                 )
-                entries.add(_sort_key(container), _ENTRY_CACHE.of(container.id, *sources))
+                entries.add(_sort_key(container), _ENTRY_CACHE.encode(container.id, *sources))
         return await stream_list(call, choice.apply_range(entries))
 
 

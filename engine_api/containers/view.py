@@ -418,7 +418,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             "Networks": attached,
         },
     }
-    return _with_full_links(asked.completed(shown, container.asked), container)
+    return _with_full_links(asked.merge_into(shown, container.asked), container)
 
 
 def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, Any]:

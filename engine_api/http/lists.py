@@ -49,7 +49,7 @@ class Entries(Generic[*Sources]):
         self._make = make
         self._cache: dict[str, tuple[tuple[*Sources], bytes]] = {}
 
-    def of(self, id: str, *sources: *Sources) -> bytes:
+    def encode(self, id: str, *sources: *Sources) -> bytes:
         """Return the JSON-encoded list entry for an object, from the cache if its `sources` are unchanged. The caller
         must not modify `sources` afterwards."""
         known = self._cache.get(id)

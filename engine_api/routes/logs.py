@@ -84,7 +84,7 @@ async def _output_chunks(
             if runs and message.task_id != task:
                 yield lines.rest()
                 lines, task = Lines(tty), message.task_id
-            yield lines.of(message)
+            yield lines.frame(message)
         yield lines.rest()
         return
     async with aclosing(resuming.log_lines(call.client, wanted)) as messages:
@@ -107,7 +107,7 @@ class Lines:
         self._tty = tty
         self._partial: dict[tuple[str, str], bytes] = {}
 
-    def of(self, message: LogMessage) -> bytes:
+    def frame(self, message: LogMessage) -> bytes:
         if not message.lines:
             return self._add_fragment(message.task_id, message.stream, message.data)
         # A long log passes millions of lines through here, so the work per line is kept minimal.

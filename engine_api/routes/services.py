@@ -26,7 +26,7 @@ async def ls(call: Call) -> web.Response:
     """List services, omitting those that represent standalone containers."""
     (listed, counts), default_network = await both(_listed(call), _default_attachment(call))
     return list_response(
-        _ENTRY_CACHE.of(each.id, each, default_network, counts.get(each.id))
+        _ENTRY_CACHE.encode(each.id, each, default_network, counts.get(each.id))
         for each in listed
         if not each.spec.standalone
     )

@@ -28,10 +28,10 @@ class Network(Protocol):
 
 
 class NodeCommands:
-    def __init__(self, config: NodeConfig, keep: Callable[..., None], network: Network) -> None:
-        """Create the handlers. `keep` saves changed node settings to disk."""
+    def __init__(self, config: NodeConfig, save: Callable[..., None], network: Network) -> None:
+        """Create the handlers. `save` saves changed node settings to disk."""
         self._network = network
-        self._settings = Settings(config, keep)
+        self._settings = Settings(config, save)
         self._upgrades = Upgrades(config)
 
     def handlers(self) -> Handlers:

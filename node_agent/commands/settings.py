@@ -32,10 +32,10 @@ def visible_settings(config: NodeConfig) -> Mapping[str, Any]:
 class Settings:
     """Handles the node command `node.settings`, which shows and changes the node's settings."""
 
-    def __init__(self, config: NodeConfig, keep: Callable[..., None]) -> None:
-        """Create the handler. `keep` saves changed node settings to disk."""
+    def __init__(self, config: NodeConfig, save: Callable[..., None]) -> None:
+        """Create the handler. `save` saves changed node settings to disk."""
         self._config = config
-        self._save = keep
+        self._save = save
 
     async def change(self, changes: Mapping[str, Any]) -> Mapping[str, Any]:
         """Apply all of the changes or none, and return the resulting settings. The daemons that use a changed setting

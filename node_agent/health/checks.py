@@ -261,7 +261,7 @@ def store(facts: MachineState) -> Iterator[Finding]:
 
 
 def connections(facts: MachineState) -> Iterator[Finding]:
-    for connection in facts.ways:
+    for connection in facts.connections:
         if connection.error:
             yield _unreachable_finding(connection)
 

@@ -77,7 +77,7 @@ class MachineState:
     """The nameservers that were queried and did not answer."""
     store: Store = field(default_factory=Store)
     """The state of etcd, if this node is a manager."""
-    ways: tuple[ConnectionTest, ...] = ()
+    connections: tuple[ConnectionTest, ...] = ()
 
 
 def gather(
@@ -104,7 +104,7 @@ def gather(
         nameservers=nameservers,
         silent_nameservers=tuple(unresponsive(nameservers)) if resolving else (),
         store=inspect_store(config) if config is not None and config.role == "manager" else Store(),
-        ways=tuple(connections),
+        connections=tuple(connections),
     )
 
 

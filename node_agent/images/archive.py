@@ -22,7 +22,7 @@ from typing import Any, cast
 from node_agent.images import oci_layout
 from node_agent.images.library import Library
 from node_agent.images.manifests import proven
-from node_agent.images.naming import meant
+from node_agent.images.naming import matching_names
 from node_agent.images.store import MANIFEST_LIMIT, StoredImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, parse
@@ -138,7 +138,7 @@ def _name_suffix(image: StoredImage, reference: str) -> str:
     with suppress(Invalid):
         wanted = parse(reference)
         tags = [name for name in wanted.local_names if wanted.tag and name in image.names]
-        return "".join(f":{familiar(name)}" for name in (tags or meant(image, wanted))[:1])
+        return "".join(f":{familiar(name)}" for name in (tags or matching_names(image, wanted))[:1])
     return ""
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 from node_agent.images.library import Library
 from node_agent.images.mirrors import Mirrors
 from node_agent.images.mounts import Holders
-from node_agent.images.naming import meant
+from node_agent.images.naming import matching_names
 from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
 from pyswarm.docker.pruning import Chosen
@@ -174,7 +174,7 @@ class Cleaner:
 def _matching_names(image: StoredImage, reference: str) -> Sequence[str]:
     """Return the image's names that a reference matches; none if the reference is an id or a digest."""
     try:
-        return meant(image, parse(reference))
+        return matching_names(image, parse(reference))
     except Invalid:
         return ()
 

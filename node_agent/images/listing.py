@@ -69,7 +69,7 @@ class Listing:
     def _parent(self, image: StoredImage) -> str:
         store = self._library.store
         built_on = (f"sha256:{ancestor.id}" for ancestor in store.ancestors(image))
-        return made_of(store.raw_config(image))["Parent"] or next(built_on, "")
+        return commit_origin(store.raw_config(image))["Parent"] or next(built_on, "")
 
     async def inspect(self, reference: str) -> Mapping[str, Any]:
         """Return an image as `docker image inspect` shows it."""
@@ -87,7 +87,7 @@ class Listing:
             "Os": raw.get("os", ""),
             "Size": sum(self._library.store.layers([image]).values()),
             "Config": raw.get("config") or {},
-            **made_of(raw),
+            **commit_origin(raw),
             "Parent": self._parent(image),
             "ContainerConfig": raw.get("container_config") or {},
             "RootFS": {
@@ -127,7 +127,7 @@ class Listing:
         return shown
 
 
-def made_of(raw: Mapping[str, Any]) -> Mapping[str, str]:
+def commit_origin(raw: Mapping[str, Any]) -> Mapping[str, str]:
     """Return the container that an image was committed from, and that container's image. Both are empty for other
     images."""
     comment = str((raw.get("history") or [{}])[-1].get("comment") or "")

@@ -98,7 +98,7 @@ def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, byt
     return name.startswith("localhost/") and name in image.names
 
 
-def meant(image: StoredImage, reference: Reference) -> Sequence[str]:
+def matching_names(image: StoredImage, reference: Reference) -> Sequence[str]:
     """Return the image's names that a reference matches."""
     if reference.digest:
         return [name for name in image.names if name == reference.pull_name]

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from node_agent.interfaces import Paths, Wanted
+from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
@@ -39,7 +39,7 @@ class Forwarder:
         self._node = node
         self._work: dict[str, asyncio.Task[None]] = {}
 
-    def keep(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
+    def start_readers(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
         """Start a reader in `group` for each of the node's tasks that needs one. A reader exits after the task's last
         line."""
         for task_id, task in tasks.items():
@@ -74,7 +74,7 @@ class Forwarder:
         sent, start = before, resume
         count, position, joiner = 0, Mark(), LineJoiner()
         try:
-            async for piece in self._logs.read(task.id, Wanted(follow=True, since=resume.since)):
+            async for piece in self._logs.read(task.id, LogSelection(follow=True, since=resume.since)):
                 position = position.next(piece.nanos)
                 if position <= resume:
                     continue

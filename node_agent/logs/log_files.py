@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, cast
 
-from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import inotify
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.docker.units import parse_size
@@ -265,7 +265,7 @@ class Logs:
         self._clock = clock or SystemClock()
         self._inotify: inotify.Inotify | None = None
 
-    async def read(self, task_id: str, wanted: Wanted) -> AsyncIterator[LogLine]:
+    async def read(self, task_id: str, wanted: LogSelection) -> AsyncIterator[LogLine]:
         """Yield the selected lines of a task's log in order, starting with the rotated files."""
         parser = Parser(task_id)
         async for lines in self.batches(task_id, wanted):
@@ -274,7 +274,7 @@ class Logs:
                 if line is not None:
                     yield line
 
-    async def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
+    async def batches(self, task_id: str, wanted: LogSelection) -> AsyncIterator[Sequence[bytes]]:
         """Yield the selected lines of a task's log in batches, unparsed.
 
         Following stops when the container has exited and its last line was read.
@@ -379,7 +379,7 @@ class Logs:
 class _LineFilter:
     """Filters log lines by stream and time."""
 
-    def __init__(self, wanted: Wanted, written: float) -> None:
+    def __init__(self, wanted: LogSelection, written: float) -> None:
         """Create the filter. `written` is the log's modification time.
 
         If it is not after `until`, a line newer than `until` means that the clock was set back, so matching
@@ -409,7 +409,7 @@ class _LineFilter:
         return found
 
 
-def _position(files: _Files, wanted: Wanted) -> None:
+def _position(files: _Files, wanted: LogSelection) -> None:
     """Seek to the first line that can match the request."""
     if not files.descriptors:
         return

@@ -46,7 +46,7 @@ class Plans:
 
 
 def changed_networks(old: Plans, new: Plans) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:
-    """Yield the old and new plan of each changed network, in order of id. NOTHING stands for a missing plan."""
+    """Yield the old and new plan of each changed network, in order of id. EMPTY_PLAN stands for a missing plan."""
     for network_id in sorted({*old.networks, *new.networks}):
         before, after = old.networks.get(network_id, EMPTY_PLAN), new.networks.get(network_id, EMPTY_PLAN)
         if before is not after:

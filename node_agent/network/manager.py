@@ -49,7 +49,7 @@ class _PortInputs:
     """Everything that the plan for published ports depends on."""
 
     ingress: Sequence[IngressPort]
-    own: Sequence[tuple[str, str, Sequence[PortConfig]]]
+    host_mode: Sequence[tuple[str, str, Sequence[PortConfig]]]
     """The id, address and host-mode ports of local tasks."""
     node: addresses.Node
     answers: Mapping[str, str]
@@ -191,7 +191,7 @@ class NetworkManager:
         for task_id in self._known():
             namespaces.drop(self._paths.netns(task_id))
         self._attached.remove()
-        self._proxy_ports.keep(())
+        self._proxy_ports.assign(())
         self._fabric.remove()
         with contextlib.suppress(OSError):
             (self._paths.run / "netns").rmdir()
@@ -292,7 +292,7 @@ class NetworkManager:
         mesh = [self._plans[id] for id, table in self._tables.items() if table.network.spec.ingress]
         inputs = _PortInputs(
             ingress=self._ingress,
-            own=own,
+            host_mode=own,
             node=self._fabric.node,
             answers=published_ports.answer_addresses(tasks, self._tables),
             outgoing=published_ports.outgoing_addresses(tasks, self._tables),
@@ -316,7 +316,7 @@ class NetworkManager:
         ports."""
         published = [
             published_ports.Published(task_id=task_id, port=port, address=address)
-            for task_id, address, ports in inputs.own
+            for task_id, address, ports in inputs.host_mode
             for port in ports
         ]
         ingress = inputs.ingress
@@ -340,7 +340,7 @@ class NetworkManager:
         """
         async with self._changing:
             if endpoints or self._proxy_ports.ports:
-                self._proxy_ports.keep(endpoints)
+                self._proxy_ports.assign(endpoints)
                 await self._change()
             address = self._fabric.node.proxy_address
             return {endpoint: (address, port) for endpoint, port in self._proxy_ports.ports.items()}

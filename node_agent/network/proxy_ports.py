@@ -21,7 +21,7 @@ class ProxyPorts:
                 (address, port): private for address, port, private in json.loads(self._path.read_text())
             }
 
-    def keep(self, endpoints: Collection[Endpoint]) -> None:
+    def assign(self, endpoints: Collection[Endpoint]) -> None:
         """Give exactly these endpoints a private port."""
         ports = assign(self.ports, endpoints)
         if not ports:

@@ -42,7 +42,7 @@ class Storage:
         self.trash = Trash(paths.state / "volumes", self._clock)
         self.uses = VolumeUses(paths, self._volumes, self.trash)
         self.copies = VolumeCopies(paths.state / "volumes", self._clock)
-        self.moves = VolumeMoves(paths.state / "volumes", self.uses.of, self._clock, self.trash)
+        self.moves = VolumeMoves(paths.state / "volumes", self.uses.users_of, self._clock, self.trash)
         self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
         self._files = TaskFiles(paths, node)
         self._layers = Layers(paths)

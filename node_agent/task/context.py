@@ -65,12 +65,12 @@ class Dependencies:
     volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
     tables: Tables = field(default_factory=Tables)
 
-    def take(self, assignments: Assignments) -> None:
+    def update(self, assignments: Assignments) -> None:
         """Update the secrets, configs, volumes and network tables from the managers' assignments.
 
         A complete set replaces everything, and a delta changes only the objects that it names.
         """
-        self.tables.take(assignments)
+        self.tables.update(assignments)
         if assignments.complete:
             for known in (self.secrets, self.configs, self.volumes):
                 known.clear()

@@ -73,7 +73,7 @@ class DockerVolumes:
         async with self._locks[request.docker_name]:
             source = self._storage.moves.data(request.name)
             await _require_unused(request.socket, request.docker_name)
-            if request.final and (users := self._storage.uses.of(request.name)):
+            if request.final and (users := self._storage.uses.users_of(request.name)):
                 raise Conflict(f"volume {request.name} is in use on this node by {', '.join(users)}")
             target = await _create_spare(request.socket, request.docker_name, request.spare)
             if not request.since:

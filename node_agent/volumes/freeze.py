@@ -55,12 +55,12 @@ class FreezeHooks:
 class VolumeFreezer:
     """Freezes the containers that use a volume."""
 
-    def __init__(self, marks: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
-        """Create the freezer. `marks` is the directory for the lists of frozen tasks.
+    def __init__(self, directory: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
+        """Create the freezer. `directory` is the directory for the lists of frozen tasks.
 
         `users` returns the tasks and standalone containers that use a volume.
         """
-        self._marks = marks
+        self._marks = directory
         self._users = users
         self._worker = worker
         self._locks = WeakValueDictionary[str, asyncio.Lock]()

@@ -95,14 +95,14 @@ class VolumeUses:
 
         Raises Conflict while a task on this node uses it.
         """
-        self._volumes.remove(name, self.of(name))
+        self._volumes.remove(name, self.users_of(name))
 
     def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
         """Remove a volume automatically, rather than on a user's request: if it holds data, it goes to the
         trash. Raises Conflict while a task other than `owner` uses it. `redundant` means that another node
         has the same data.
         """
-        if users := sorted(set(self.of(name)) - {owner}):
+        if users := sorted(set(self.users_of(name)) - {owner}):
             raise Conflict(f"volume {name} is in use by {', '.join(users)}")
         if self._volumes.holds_data(name):
             self._trash.put(name, reason, redundant=redundant)
@@ -141,7 +141,7 @@ class VolumeUses:
             tasks=tuple(users_of.get(volume.name, ())),
         )
 
-    def of(self, name: str) -> Sequence[str]:
+    def users_of(self, name: str) -> Sequence[str]:
         """Return the local tasks and standalone containers that use a volume."""
         return self.by_volume().get(name, ())
 

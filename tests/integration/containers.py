@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from node_agent.interfaces import Exit, ImageConfig, Launch, Paths, Wanted
+from node_agent.interfaces import Exit, ImageConfig, Launch, LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.processes import readable
@@ -128,7 +128,7 @@ async def output(runtime: Conmon, paths: Paths, launch: Launch) -> str:
 
 async def printed(paths: Paths, task_id: str) -> str:
     data = b""
-    async for line in Logs(paths).read(task_id, Wanted()):
+    async for line in Logs(paths).read(task_id, LogSelection()):
         data += line.data
     return data.decode()
 
@@ -136,7 +136,7 @@ async def printed(paths: Paths, task_id: str) -> str:
 async def wait_for_output(runtime: Conmon, paths: Paths, task_id: str, word: str) -> None:
     """Wait until the container has printed a word."""
     async with asyncio.timeout(DEADLINE):
-        async for line in Logs(paths).read(task_id, Wanted(follow=True)):
+        async for line in Logs(paths).read(task_id, LogSelection(follow=True)):
             if word in line.data.decode():
                 return
     pytest.fail(f"the container ended without saying {word!r}")

@@ -33,7 +33,7 @@ class Machine:
         self.theirs = Path(self.create("data", {})["Mountpoint"])
         self.ours = directory / "volumes/data/_data"
         self.moves = VolumeMoves(directory / "volumes", lambda name: (), SystemClock())
-        storage: Any = SimpleNamespace(moves=self.moves, uses=SimpleNamespace(of=lambda name: ()))
+        storage: Any = SimpleNamespace(moves=self.moves, uses=SimpleNamespace(users_of=lambda name: ()))
         self.volumes = DockerVolumes(directory / "volumes", storage)
 
     def create(self, name: str, labels: Any) -> Any:

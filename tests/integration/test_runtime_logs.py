@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs.log_files import Limits, Logs
 from node_agent.runtime.oci import Conmon
 from pyswarm.specs import Driver, TaskSpec
@@ -26,7 +26,7 @@ async def follow(paths: Paths, task_id: str, **options: bool) -> list[LogLine]:
         return [
             line
             async for line in Logs(paths).read(
-                task_id, Wanted(follow=True, stdout=streams["stdout"], stderr=streams["stderr"])
+                task_id, LogSelection(follow=True, stdout=streams["stdout"], stderr=streams["stderr"])
             )
         ]
 

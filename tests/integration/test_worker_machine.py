@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.interfaces import Paths, Wanted
+from node_agent.interfaces import LogSelection, Paths
 from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
 from node_agent.runtime.oci import Conmon
@@ -119,14 +119,14 @@ class Agent:
 
     async def wait_for_output(self, task_id: str, word: str) -> None:
         """Wait until the container has printed a word."""
-        lines = Logs(self.paths).read(task_id, Wanted(follow=True))
+        lines = Logs(self.paths).read(task_id, LogSelection(follow=True))
         async with asyncio.timeout(DEADLINE):
             async for line in lines:
                 if word in line.data.decode():
                     return
 
     async def logged(self, task_id: str) -> str:
-        lines = Logs(self.paths).read(task_id, Wanted())
+        lines = Logs(self.paths).read(task_id, LogSelection())
         return "".join([line.data.decode() async for line in lines])
 
 

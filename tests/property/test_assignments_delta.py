@@ -45,7 +45,7 @@ class Agent:
         self.configs = by_id(complete.configs)
         self.volumes = by_id(complete.volumes)
         self.tables = Tables()
-        self.tables.take(complete)
+        self.tables.update(complete)
 
     def fold(self, delta: Assignments) -> None:
         assert not delta.complete
@@ -57,7 +57,7 @@ class Agent:
         for change in delta.network_changes:
             table = self.tables.networks[change.network_id]
             assert changed_table(table, change) != table, "a change that changes nothing"
-        self.tables.take(delta)
+        self.tables.update(delta)
         remove(self.tasks, delta.removed_tasks)
         remove(self.secrets, delta.removed_secrets)
         remove(self.configs, delta.removed_configs)

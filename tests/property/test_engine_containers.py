@@ -153,8 +153,8 @@ def _inspected(body: dict[str, Any]) -> dict[str, Any]:
     """Create and inspect a container as the API does, but without a cluster."""
     spec = host_config.service_spec("c", body, "n1", {})
     container = Container(task=None, service=Service(id="c", spec=spec))
-    return extra_fields.completed(
-        shown := view.inspect(container, {}, {}), extra_fields.leftover(body, shown)
+    return extra_fields.merge_into(
+        shown := view.inspect(container, {}, {}), extra_fields.unrepresented(body, shown)
     )
 
 

@@ -266,7 +266,7 @@ class Agent:
 
     def apply(self, assignments: Assignments) -> None:
         """Apply the managers' assignments: a complete set or a delta."""
-        self.tables.take(assignments)
+        self.tables.update(assignments)
         assigned = {task.id: task for task in assignments.tasks}
         gone = list(assignments.removed_tasks)
         if assignments.complete:

@@ -391,7 +391,7 @@ class SimCluster:
     def _check_tables(self, view: View) -> None:
         for node_id, agent in sorted(self.agents.items()):
             whole = Tables()
-            whole.take(assignments_for(view, node_id))
+            whole.update(assignments_for(view, node_id))
             if _comparable(whole) != _comparable(agent.tables):
                 raise Violated(
                     f"node {node_id} holds {_comparable(agent.tables)}\nand should hold {_comparable(whole)}"

@@ -86,7 +86,7 @@ class TrackedCluster:
         self.rounds.committed.clear()
         for node_id in node_ids:
             self.tables[node_id] = Tables()
-            self.tables[node_id].take(self.tracker.open(self.rounds.view, node_id))
+            self.tables[node_id].update(self.tracker.open(self.rounds.view, node_id))
 
     def deltas(self) -> dict[str, Assignments]:
         for changed in self.rounds.committed:
@@ -94,7 +94,7 @@ class TrackedCluster:
         self.rounds.committed.clear()
         deltas = self.tracker.collect(self.rounds.view)
         for node_id, delta in deltas.items():
-            self.tables[node_id].take(delta)
+            self.tables[node_id].update(delta)
         return deltas
 
 
@@ -268,11 +268,11 @@ def test_a_port_range_lists_its_targets_once_except_for_an_older_agent() -> None
     cluster.rounds.set_state(tasks[0], state=TaskState.RUNNING)
     cluster.open("c")
     older = Tables()
-    older.take(with_single_ports(cluster.assignments_of("c")))
+    older.update(with_single_ports(cluster.assignments_of("c")))
     cluster.rounds.set_state(tasks[1], state=TaskState.RUNNING)
     delta = cluster.deltas()["c"]
     assert wire.from_bytes(Assignments, wire.to_bytes(delta)) == delta
-    older.take(with_single_ports(delta))
+    older.update(with_single_ports(delta))
     (entry,) = cluster.tables["c"].ingress
     assert [entry.port, *entry.more_ports] == ports and len(entry.targets) == 2
     assert [(each.port, each.targets, each.more_ports) for each in older.ingress] == [
@@ -391,7 +391,7 @@ def test_a_node_that_reconnects_gets_a_pending_change_only_once() -> None:
     [task] = cluster.deploy(service("web", networks=["net"]), 1, "a")
     cluster.open("a")
     cluster.rounds.set_state(task, state=TaskState.RUNNING)
-    cluster.tables["a"].take(cluster.tracker.open(cluster.rounds.view, "a"))
+    cluster.tables["a"].update(cluster.tracker.open(cluster.rounds.view, "a"))
     assert len(cluster.deltas()["a"].network_changes) == 1
     assert cluster.tables["a"].networks["net"].members[0].healthy
     assert cluster.deltas() == {}

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from cli.machine import fetching, wheels
-from cli.machine.packages import chosen, version_of
+from cli.machine.packages import resolve, version_of
 from cli.machine.wheels import WheelChoice
 from node_agent.self_update import installing, packing
 from node_agent.self_update.packing import Installed
@@ -100,11 +100,11 @@ def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     wheel(index, "pyswarm", "99.0")
     monkeypatch.setenv("PIP_INDEX_URL", index.as_uri())
     monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
-    found = chosen(["99.0"], scratch)
+    found = resolve(["99.0"], scratch)
     assert found.version == "99.0"
     assert [file.name.partition("-")[0] for file in found.files] == ["pyswarm"]
     with pytest.raises(NotFound, match=r"pip cannot download pyswarm 97\.0 .*No matching distribution"):
-        chosen(["97.0"], tmp_path)
+        resolve(["97.0"], tmp_path)
 
 
 def test_apt_updates_its_lists_for_an_unknown_version(
@@ -139,10 +139,10 @@ def test_apt_updates_its_lists_for_an_unknown_version(
         packages += f"{fields}Filename: ./{file.name}\nSize: {file.stat().st_size}\n"
         packages += f"SHA256: {sha256(file.read_bytes()).hexdigest()}\n\n"
     (repository / "Packages").write_text(packages)
-    found = chosen(["98.0"], scratch)
+    found = resolve(["98.0"], scratch)
     assert [version_of(file.name) for file in found.files] == ["98.0"] == [found.version]
     with pytest.raises(NotFound, match=r"apt cannot download pyswarm 97\.0"):
-        chosen(["97.0"], tmp_path)
+        resolve(["97.0"], tmp_path)
 
 
 def test_an_installation_from_a_folder_does_not_query_an_index(
@@ -150,4 +150,4 @@ def test_an_installation_from_a_folder_does_not_query_an_index(
 ) -> None:
     installed_from(monkeypatch, "wheel", url="file:///src/pyswarm", dir_info={})
     with pytest.raises(Invalid, match="make deb"):
-        chosen(["2.0"], tmp_path)
+        resolve(["2.0"], tmp_path)

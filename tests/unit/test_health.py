@@ -28,7 +28,7 @@ HEALTHY = MachineState(
     certificate_since=980 * DAY,
     certificate_until=1_070 * DAY,
     nameservers=("10.0.0.1",),
-    ways=(ConnectionTest(name="m1", address="10.0.0.1", port=2378),),
+    connections=(ConnectionTest(name="m1", address="10.0.0.1", port=2378),),
 )
 
 
@@ -66,13 +66,13 @@ def test_a_healthy_machine_has_no_findings() -> None:
         ({"store": Store(size=9 * GIB, quota=10 * GIB)}, "etcd", False, "9GiB of a quota of 10GiB"),
         ({"store": Store(slow=0.5)}, "etcd", False, "50% of etcd's writes"),
         (
-            {"ways": (ConnectionTest(name="m1", address="a", port=1, error="refused"),)},
+            {"connections": (ConnectionTest(name="m1", address="a", port=1, error="refused"),)},
             "ports",
             False,
             "refuses",
         ),
         (
-            {"ways": (ConnectionTest(name="m1", address="a", port=1, error="no answer"),)},
+            {"connections": (ConnectionTest(name="m1", address="a", port=1, error="no answer"),)},
             "ports",
             False,
             "not answer at a:1",
@@ -128,9 +128,9 @@ def test_facts_are_gathered_from_this_machine() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         here = ConnectionTest(name="here", address="127.0.0.1", port=server.getsockname()[1])
         found = facts.gather(None, 5.0, 3.0, [here])
-    assert (found.clock_offset, found.ways) == (2.0, (here,))
+    assert (found.clock_offset, found.connections) == (2.0, (here,))
     assert found.disks[0].size > found.disks[0].free > 0
-    assert facts.gather(None, 5.0, 5.0, [here]).ways[0].error == "refused"
+    assert facts.gather(None, 5.0, 5.0, [here]).connections[0].error == "refused"
 
 
 def node(name: str, reachability: str = "", **description: object) -> Node:

@@ -111,7 +111,7 @@ async def renewed(
 
     identity = Identity(
         config=lambda: config,
-        take_role=lambda role: None,
+        apply_role=lambda role: None,
         renew=renew,
         changed=changed.set,
         clock=SystemClock(),
@@ -237,7 +237,7 @@ async def test_a_node_follows_a_new_root(ca: Ca) -> None:
         return IssueResponse(node_id="n1", cert=cert, role="worker")
 
     identity = Identity(
-        config=lambda: config, take_role=lambda role: None, renew=renew, changed=changed, clock=SystemClock()
+        config=lambda: config, apply_role=lambda role: None, renew=renew, changed=changed, clock=SystemClock()
     )
     work = asyncio.ensure_future(identity.run())
     for roots in (both, new):

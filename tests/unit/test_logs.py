@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.interfaces import LogLine, LogSelection, Paths
 from node_agent.logs import log_files
 from node_agent.logs.log_files import Limits, Logs, Parser
 from pyswarm.errors import Invalid
@@ -42,7 +42,7 @@ async def read(
     follow: bool = False,
 ) -> list[str]:
     lines: list[str] = []
-    wanted = Wanted(follow=follow, tail=tail, since=since, until=until, stdout=stdout, stderr=stderr)
+    wanted = LogSelection(follow=follow, tail=tail, since=since, until=until, stdout=stdout, stderr=stderr)
     async for line in Logs(paths).read("t", wanted):
         lines.append(line.data.decode())
     return lines
@@ -204,7 +204,7 @@ async def test_tail_with_until_returns_the_last_lines_before_that_time(paths: Pa
         found: list[int] = []
         async for line in Logs(paths).read(
             "t",
-            Wanted(
+            LogSelection(
                 follow=False,
                 tail=7,
                 since=0,

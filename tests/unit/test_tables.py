@@ -52,13 +52,13 @@ def start() -> Tables:
         services=(entry("web"),),
         node_addrs=("192.0.2.1",),
     )
-    tables.take(Assignments(networks=(table,), ingress=(port("s", 80), port("t", 90))))
+    tables.update(Assignments(networks=(table,), ingress=(port("s", 80), port("t", 90))))
     return tables
 
 
 def change(tables: Tables, **fields: object) -> NetworkTable:
     delta = NetworkChange(network_id="net", **fields)  # type: ignore[arg-type]  # fields by name
-    tables.take(Assignments(complete=False, network_changes=(delta,)))
+    tables.update(Assignments(complete=False, network_changes=(delta,)))
     return tables.networks["net"]
 
 
@@ -78,7 +78,7 @@ def test_services_and_node_addresses_change() -> None:
 
 def test_a_change_to_an_unknown_table_asks_for_a_new_stream() -> None:
     with pytest.raises(Unavailable, match="gone"):
-        start().take(Assignments(complete=False, network_changes=(NetworkChange(network_id="gone"),)))
+        start().update(Assignments(complete=False, network_changes=(NetworkChange(network_id="gone"),)))
 
 
 def test_only_the_ports_of_the_named_services_are_replaced() -> None:
@@ -87,11 +87,11 @@ def test_only_the_ports_of_the_named_services_are_replaced() -> None:
         IngressChange(service_id="s", ports=(port("s", 85, 3), port("s", 81))),
         IngressChange(service_id="t"),
     )
-    tables.take(Assignments(complete=False, ingress_changes=changes))
+    tables.update(Assignments(complete=False, ingress_changes=changes))
     assert tables.ingress == (port("s", 81), port("s", 85, 3))
 
 
 def test_a_complete_set_replaces_the_previous_state() -> None:
     tables = start()
-    tables.take(Assignments(networks=(), ingress=None))
+    tables.update(Assignments(networks=(), ingress=None))
     assert (tables.networks, tables.ingress) == ({}, ())

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from cli.machine.packages import chosen, version_of
+from cli.machine.packages import resolve, version_of
 from cli.machine.status_line import StatusLine
 from cli.machine.upgrading import downgrade_warning, health_problem, name_of, upgrade_order
 from node_agent.self_update.packing import Installed, Unpackable, matching_packages
@@ -89,12 +89,12 @@ def test_a_file_that_is_not_a_package_is_refused(tmp_path: object) -> None:
         (place / name).touch()
     files = [str(place / name) for name in sorted(each.name for each in place.iterdir())]
     with pytest.raises(NotFound, match="no such file"):
-        chosen(["missing.deb"], place)
+        resolve(["missing.deb"], place)
     with pytest.raises(Invalid, match=r"versions 1\.0, 2\.0"):
-        chosen(files[1:], place)
+        resolve(files[1:], place)
     with pytest.raises(Invalid, match="not pyswarm packages"):
-        chosen(files[:1], place)
-    assert dataclasses.asdict(chosen(files[1:2], place))["version"] == "1.0"
+        resolve(files[:1], place)
+    assert dataclasses.asdict(resolve(files[1:2], place))["version"] == "1.0"
 
 
 def test_a_downgrade_causes_a_warning() -> None:
