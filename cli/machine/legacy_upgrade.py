@@ -1,7 +1,7 @@
 """Upgrades nodes of 0.1.0, which have no upgrade command: a privileged container starts the installer on the host.
 
-The container's side is `node_agent.self_update.entering`. Its image is assembled here and loaded on the node, because
-0.1.0 cannot build images on Debian 12's Python.
+The container's side is `node_agent.self_update.legacy_launcher`. Its image is assembled here and loaded on the node,
+because 0.1.0 cannot build images on Debian 12's Python.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def _write_layer(target: Path, files: Iterable[Path]) -> None:
             layer.addfile(link)
         for file in files:
             layer.add(file, f"packages/{file.name}")
-        for name, module in (("program.pyz", "installing"), ("enter.pyz", "entering")):
+        for name, module in (("program.pyz", "installing"), ("enter.pyz", "legacy_launcher")):
             standalone.bundle(target.with_name(name), module)
             layer.add(target.with_name(name), name)
 

@@ -18,7 +18,7 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.interfaces import NetworkPort, Paths
 from node_agent.sandbox import bases, jail, result
-from node_agent.sandbox.inside import BASES, CONTEXT, RESULT
+from node_agent.sandbox.build_process import BASES, CONTEXT, RESULT
 from node_agent.sandbox.limits import BuildCgroups, Limits, until_exceeded
 from node_agent.volumes.store import remove_tree
 from pyswarm.api.node_commands import BuildInSandbox, Identified

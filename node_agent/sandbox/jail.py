@@ -1,7 +1,7 @@
 """Sets up a build's sandbox: `python -m node_agent.sandbox.jail DIRECTORY FILES`.
 
 It runs as root, as the first process of new mount and PID namespaces. It replaces the root file system, and
-runs the module `inside` in a user namespace. DIRECTORY contains `store` and `work`, which the build may
+runs the module `build_process` in a user namespace. DIRECTORY contains `store` and `work`, which the build may
 change. FILES contains the build's `hosts` and `resolv.conf`.
 """
 
@@ -81,7 +81,7 @@ def _enter_user_namespace(unshared: int, mapped: int) -> NoReturn:
     os.setgroups([])
     os.setgid(0)
     os.setuid(0)
-    os.execv(sys.executable, [sys.executable, "-m", "node_agent.sandbox.inside"])
+    os.execv(sys.executable, [sys.executable, "-m", "node_agent.sandbox.build_process"])
 
 
 def main() -> int:

@@ -8,7 +8,7 @@ from pathlib import Path
 _FILES = (
     "node_agent/__init__.py",
     "node_agent/self_update/__init__.py",
-    "node_agent/self_update/entering.py",
+    "node_agent/self_update/legacy_launcher.py",
     "node_agent/self_update/installing.py",
     "node_agent/self_update/packing.py",
     "pyswarm/errors.py",

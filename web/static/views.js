@@ -3,7 +3,7 @@
 // `css`: it has a style sheet of its own. `shares`: the name of one that it has in common with other views.
 
 export const views = [
-  { path: "/", title: "Overview", icon: "now", tag: "view-now", module: "./now.js", css: true, menu: true, main: true, key: "n" },
+  { path: "/", title: "Overview", icon: "now", tag: "view-now", module: "./overview.js", css: true, menu: true, main: true, key: "n" },
   { path: "/stacks", title: "Stacks", icon: "stacks", tag: "view-stacks", module: "./stacks.js", menu: true, main: true, key: "s" },
   { path: "/history", title: "History", icon: "stacks", tag: "view-history", module: "./history.js", css: true, shares: "changes" },
   { path: "/services", title: "Service", icon: "stacks", tag: "view-service", module: "./service.js" },
