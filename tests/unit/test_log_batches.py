@@ -67,7 +67,7 @@ async def test_a_batch_gives_the_same_frames_as_single_lines() -> None:
         batch("t", [written(4, "never ended", tag="P")]),
     ]
     shown = Lines(tty=False)
-    frames = b"".join([shown.of(each) for each in messages]) + shown.rest()
+    frames = b"".join([shown.frame(each) for each in messages]) + shown.rest()
     single = [framed(each.stream, each.data) async for each in whole_lines(unpacked(source(messages)))]
     assert sorted(single) == sorted(
         [
