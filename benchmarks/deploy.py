@@ -38,7 +38,7 @@ from tests.e2e.cluster import until
 from tests.e2e.lab_cluster import LabCluster, fetch
 
 PORT, REGISTRY_PORT = 8080, 5000
-PATIENCE = 600.0
+TIMEOUT = 600.0
 PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm")
 MEMORY_GOAL = 150
 """MiB per process."""
@@ -275,7 +275,7 @@ def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 
         if edit:
             page.write_text(os.urandom(8).hex())
         platform.deploy(context)
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT
         for machine in platform.machines:
             while fetch(f"{machine.address}:{PORT}", 0.2, "/") != page.read_text():
                 if time.monotonic() > deadline:
@@ -285,7 +285,7 @@ def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 
     if megabytes:
         (context / "index.data").write_bytes(os.urandom(megabytes * 1_000_000))
     found = cost(platform, work)
-    until(lambda: platform.update_state() == "completed", "the update completes", PATIENCE)
+    until(lambda: platform.update_state() == "completed", "the update completes", TIMEOUT)
     layers = platform.layers()
     changed = sum(size for layer, size in layers.items() if layer not in platform.known_layers)
     platform.known_layers.update(layers)

@@ -156,7 +156,11 @@ class Builder:
             output = _Output(translation, progress, mark_errors=request.mark_errors)
             try:
                 await self._buildah.run(
-                    "build", *argv, progress=output.stdout, complain=output.stderr, environment=environment
+                    "build",
+                    *argv,
+                    progress=output.stdout,
+                    error_output=output.stderr,
+                    environment=environment,
                 )
             except Invalid as error:
                 hint = (

@@ -113,13 +113,13 @@ class Buildah:
         command: str,
         *arguments: str,
         progress: Progress | None = None,
-        complain: Progress | None = None,
+        error_output: Progress | None = None,
         environment: Mapping[str, str] | None = None,
         bars: bool = False,
     ) -> str:
         """Run buildah and return its standard output. Raises Invalid with buildah's reason. Cancelling kills buildah.
 
-        Standard error goes to `complain`, or else to `progress`. With `bars` it includes the number of bytes copied."""
+        Standard error goes to `error_output`, or else to `progress`. With `bars` it includes the number of bytes copied."""
         environment = environment or self.prepare()
         with closing(_Terminal()) if bars else nullcontext() as terminal:
             async with spawn(
@@ -130,7 +130,7 @@ class Buildah:
                 try:
                     errors = await terminal.output() if terminal is not None else process.stderr
                     assert process.stdout is not None and errors is not None
-                    report = complain or progress
+                    report = error_output or progress
                     report = _only_changes(report) if bars and report is not None else report
                     output, error_lines = await both(_lines(process.stdout, progress), _lines(errors, report))
                     code = await process.wait()

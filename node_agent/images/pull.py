@@ -27,9 +27,9 @@ from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
-_MOST_LAYERS_NAMED = 2_000
+_MAX_LISTED_LAYERS = 2_000
 """How many of this node's layers a request for an image lists, so that the sender can leave them out."""
-_MOST_FAILURES, _PAUSE = 15, 1.0
+_MAX_FAILURES, _PAUSE = 15, 1.0
 """A transfer fails after this many consecutive attempts without progress. The pause between them is in seconds."""
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
@@ -61,7 +61,7 @@ class Pulls:
         self._pulled_file = library.buildah.conf / "pulled.json"
         self.fetch: Fetch | None = None
         """Fetches images from other nodes; None while there is no connection to a manager."""
-        self._answers: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
+        self._configs: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
 
     async def end(self) -> None:
@@ -71,9 +71,9 @@ class Pulls:
         """Return an image's configuration, first pulling the image if Compose's pull `policy` requires it. A reference
         with a digest is never pulled twice."""
         if policy in _LAZY:
-            answer = self._answers.get(reference)
-            if answer is not None and answer[0] == self._library.store.stamp():
-                return answer[1]
+            cached = self._configs.get(reference)
+            if cached is not None and cached[0] == self._library.store.stamp():
+                return cached[1]
         image = self._find(reference)
         if image is None and _from_nodes_first(reference, policy):
             with suppress(PyswarmError):
@@ -85,7 +85,7 @@ class Pulls:
         if image is None:
             raise Invalid(absent(reference, policy))
         config = self._library.store.config(image)
-        self._answers[reference] = (self._library.store.stamp(), config)
+        self._configs[reference] = (self._library.store.stamp(), config)
         return config
 
     def _find(self, reference: str) -> StoredImage | None:
@@ -210,21 +210,21 @@ class Pulls:
 
     async def _download(self, reference: str, download: Download) -> Mapping[str, bytes]:
         """Receive an image's files and return its manifests. An interrupted transfer is resumed."""
-        check, most, failures = partial(_check_platform, parse(reference).digest), 0, 0
+        check, received, failures = partial(_check_platform, parse(reference).digest), 0, 0
         while True:
             if self.fetch is None:
                 raise Unavailable("this node is not connected to a manager")
-            have = [*self._library.store.layer_digests()[:_MOST_LAYERS_NAMED], *download.have()]
+            have = [*self._library.store.layer_digests()[:_MAX_LISTED_LAYERS], *download.have()]
             try:
                 async with aclosing(self.fetch(reference, have)) as arriving:
                     return await download.receive(arriving, check)
             except Unavailable:
-                failures = 0 if download.size > most else failures + 1
-                most = max(most, download.size)
+                failures = 0 if download.size > received else failures + 1
+                received = max(received, download.size)
                 # Even if nothing has arrived, try once more: the second attempt goes through the manager.
-                if failures >= (_MOST_FAILURES if most else 2):
+                if failures >= (_MAX_FAILURES if received else 2):
                     raise
-            await asyncio.sleep(_PAUSE if most and failures else 0)
+            await asyncio.sleep(_PAUSE if received and failures else 0)
 
     async def arrival(self, reference: str) -> None:
         """Wait for the end of this image's transfer from another node, if one is in progress. Raises its error."""

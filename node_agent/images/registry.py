@@ -29,7 +29,7 @@ MANIFEST_TYPES = (
 )
 _NEXT = re.compile(r'<([^>]+)>;\s*rel="?next"?')
 _IMAGE_DATA = re.compile(r"/(manifests|blobs)/[^/]+\Z")
-MOST_PAGES = 1_000
+MAX_PAGES = 1_000
 """The most pages that are read of a list of tags or repositories."""
 _UNKNOWN = {"description": "", "is_automated": False, "is_official": False, "star_count": 0}
 
@@ -87,7 +87,9 @@ class Registry:
         be reached."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
         try:
-            headers, _ = self._ask("HEAD", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
+            headers, _ = self._request(
+                "HEAD", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)}
+            )
         except Invalid:  # some registries do not support HEAD
             headers = {}
         digest = headers.get("docker-content-digest", "")
@@ -96,7 +98,7 @@ class Registry:
     def manifest(self, reference: Reference) -> Manifest:
         """Fetch the manifest or index that a reference names. Raises the same errors as `published`."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
-        headers, data = self._ask("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
+        headers, data = self._request("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
         found = f"sha256:{hashlib.sha256(data).hexdigest()}"
         if reference.digest not in ("", found):
             raise Invalid(f"registry {self._host} sent a manifest that does not match {reference.pull_name}")
@@ -110,7 +112,9 @@ class Registry:
         if "manifests" in document:
             described = [each.get("platform") or {} for each in document["manifests"]]
         elif config := config_of(manifest.data):
-            _, data = self._ask("GET", f"/v2/{reference.path}/blobs/sha256:{config}", _pulling(reference), {})
+            _, data = self._request(
+                "GET", f"/v2/{reference.path}/blobs/sha256:{config}", _pulling(reference), {}
+            )
             described = [Manifest(config, "", data).document]
         else:
             described = []
@@ -122,8 +126,8 @@ class Registry:
 
     def _listed(self, path: str, scope: str, key: str) -> Iterator[str]:
         """Yield the entries of a paginated list."""
-        for _ in range(MOST_PAGES):
-            headers, data = self._ask("GET", path, scope, {})
+        for _ in range(MAX_PAGES):
+            headers, data = self._request("GET", path, scope, {})
             yield from (str(entry) for entry in json.loads(data).get(key) or ())
             following = _NEXT.search(headers.get("link", ""))
             if following is None:
@@ -136,7 +140,7 @@ class Registry:
         descriptions and stars."""
         if self._host == HUB_INDEX:
             query = urllib.parse.urlencode({"q": term, "n": limit})
-            found = json.loads(self._ask("GET", f"/v1/search?{query}", "", {})[1])
+            found = json.loads(self._request("GET", f"/v1/search?{query}", "", {})[1])
             return cast("Sequence[Mapping[str, Any]]", found.get("results") or ())[:limit]
         names = self._listed("/v2/_catalog", "registry:catalog:*", "repositories")
         matching = (name for name in names if term in name)
@@ -144,9 +148,9 @@ class Registry:
 
     def check_login(self) -> None:
         """Raise PermissionDenied unless the registry accepts the credentials."""
-        self._ask("GET", "/v2/", "", {})
+        self._request("GET", "/v2/", "", {})
 
-    def _ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
+    def _request(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
         for mirror in self._mirrors if _IMAGE_DATA.search(path) else ():
             with suppress(urllib.error.HTTPError, Unavailable):
                 return mirror.ask(method, path, scope, headers)
@@ -156,22 +160,22 @@ class Registry:
             raise self._explain(error, path) from error
 
     def _explain(self, error: urllib.error.HTTPError, path: str) -> Exception:
-        said = _message(error)
+        message = _message(error)
         if error.code == 404:
             name = path.removeprefix("/v2/").replace("/manifests/", ":")
             return NotFound(f"registry {self._host} has no image {name}: manifest unknown")
         if error.code in (401, 403):
             return PermissionDenied(
-                f"registry {self._host} refused access: {said} (`pyswarm login {self._host}`)"
+                f"registry {self._host} refused access: {message} (`pyswarm login {self._host}`)"
             )
         if error.code == 429:
             return Unavailable(
-                f"registry {self._host} answered 429: {said} (its rate limit is reached: try later, log in, or use a "
-                "mirror)"
+                f"registry {self._host} answered 429: {message} (its rate limit is reached: try later, log in, "
+                "or use a mirror)"
             )
         if error.code >= 500:
-            return Unavailable(f"registry {self._host} answered {error.code}: {said}")
-        return Invalid(f"registry {self._host} answered {error.code}: {said}")
+            return Unavailable(f"registry {self._host} answered {error.code}: {message}")
+        return Invalid(f"registry {self._host} answered {error.code}: {message}")
 
 
 def _pulling(reference: Reference) -> str:

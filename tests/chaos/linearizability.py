@@ -1,4 +1,4 @@
-"""Checks whether a history is linearizable: Wing and Gong's search with Lowe's memoization, as in Porcupine. Pure.
+"""Checks whether a history is linearizable: Wing and Gong's search with Lowe's memoization, as in Porcupine.
 
 A history is the clients' operations on one key, with the times of their calls and responses. It is linearizable if
 every operation can be assigned an instant between those two times, such that a single copy of the key would have given

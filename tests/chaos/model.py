@@ -1,4 +1,4 @@
-"""The sequential model of one named object: which responses its clients may get. Pure.
+"""The sequential model of one named object: which responses its clients may get. Does no I/O.
 
 The state is the object's value, or "" if it does not exist. Values are never reused, so an update based on a value that
 was read is a compare-and-set.

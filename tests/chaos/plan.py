@@ -1,4 +1,4 @@
-"""Derives the schedule of faults from a seed. Pure.
+"""Derives the schedule of faults from a seed. Does no I/O.
 
 Each fault has a start time and a duration, and faults may overlap. A fault's target is a machine's name or `leader`
 (whichever manager leads at that time), so that the plan does not depend on how the cluster behaves.

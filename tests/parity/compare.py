@@ -1,4 +1,4 @@
-"""What differs between two containers, each difference with its reason. Pure."""
+"""What differs between two containers, each difference with its reason. Does no I/O."""
 
 from __future__ import annotations
 
