@@ -90,7 +90,7 @@ class Controller:
         self._fence = fence
         self._confirm = confirm
         self._one_member = one_member
-        """See `Leadership.one_member`."""
+        """Returns whether the store has a single member."""
         self._publish = publish
         self._planner = Planner(state, reconcilers)
         self._inbox: deque[_Request[Any]] = deque()

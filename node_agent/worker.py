@@ -75,7 +75,7 @@ class Worker:
         self._records = Records(paths)
         self._dependencies = Dependencies(owner=self._owner)
         self.run_watchers: set[Callable[[str], None]] = set()
-        """See `NodeContext.run_watchers`."""
+        """Called before a container's processes start or resume, with the id of its task or standalone container."""
         self._context = NodeContext(
             paths=paths,
             node=node,

@@ -84,7 +84,7 @@ class TokenAuth:
         return next(iter(self._tokens))
 
     async def sign_in(self, given: Mapping[str, str], source: str = "") -> str:
-        """See Authenticator."""
+        """Exchange the single-use token for a session. Raises PermissionDenied for any other token."""
         del source
         token = given.get("token", "")
         if token not in self._tokens:

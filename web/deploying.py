@@ -330,11 +330,11 @@ class _Latest:
         self.changed = asyncio.Event()
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """See `pyswarm.status.convergence.wait.View`."""
+        """Publish the progress of a deploy that is still running."""
         self._publish({"services": [_serialize_progress(each) for each in found], "waiting": round(waiting)})
 
     def finish(self, found: Sequence[Progress]) -> None:
-        """See `pyswarm.status.convergence.wait.View`."""
+        """Publish the deploy's final state."""
         self._publish(
             {"services": [_serialize_progress(each) for each in found], "waiting": 0, "done": notes(found)}
         )

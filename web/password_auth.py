@@ -30,7 +30,7 @@ class SignedIn(SignedInUser):
 
 
 class PasswordAuth:
-    """See `web.auth.Authenticator`."""
+    """Signs users in to the web UI with their name and password."""
 
     kind: Literal["token", "password"] = "password"
 

@@ -31,7 +31,7 @@ class _Browser:
         self._drawn = asyncio.Event()
 
     async def write(self, stream: str, data: bytes) -> None:
-        """See `pyswarm.remote.terminal_session.TerminalUser`."""
+        """Send the container's output to the browser, waiting while too much of it is not drawn yet."""
         del stream
         while self._undrawn > MAX_UNDRAWN:
             self._drawn.clear()
@@ -40,7 +40,7 @@ class _Browser:
         await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
-        """See `pyswarm.remote.terminal_session.TerminalUser`."""
+        """Return the next input from the browser's terminal."""
         async for message in self._messages:
             if isinstance(message, bytes):
                 if message:

@@ -128,7 +128,7 @@ class _Watcher:
         return found, tasks
 
     async def task(self) -> Task | None:
-        """See `cli.compose.run.OneOffWatcher`."""
+        """Return the job's task, or None while it has none."""
         _, tasks = await self.progress()
         return next(iter(tasks), None)
 

@@ -34,8 +34,9 @@ class _Warnings(logging.Handler):
 
 
 def _as_json_webhook(url: str) -> str:
-    """Return the Apprise URL that posts JSON to an http(s) URL. A `-` before a parameter makes Apprise pass it on."""
+    """Convert an http(s) URL into the Apprise URL that posts JSON to it."""
     parts = urlsplit(url)
+    # Apprise reads query parameters as its own options, except that it forwards those whose name starts with `-`.
     query = urlencode([(f"-{name}", value) for name, value in parse_qsl(parts.query, keep_blank_values=True)])
     return parts._replace(scheme=parts.scheme.replace("http", "json"), query=query).geturl()
 

@@ -164,8 +164,8 @@ class ImageUpdater:
         return min(map(self._due_at, services), default=math.inf) - self.clock.monotonic()
 
     async def _check(self, stack: str, services: Sequence[Service]) -> None:
-        """Update the services whose tag has a new digest in one revision, so that services that share an image run the
-        same version."""
+        """Update the services whose tag has a new digest. They change in a single stack revision, so services that
+        share an image run the same version."""
         errors, moved = dict.fromkeys((each.id for each in services), ""), list[tuple[Service, ServiceSpec]]()
         for service in services:
             try:

@@ -72,8 +72,10 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     backup = volume.spec.backup
     secret = backup_secret(view, volume)
     if backup is None or secret is None:
-        named = f": its backup secret {backup.secret} does not exist" if backup is not None else ""
-        raise Invalid(f"volume {volume.spec.name} has no backups{named}")
+        cause = (
+            f"its backup secret {backup.secret} does not exist" if backup else "it has no `backup` setting"
+        )
+        raise Invalid(f"cannot use the backups of volume {volume.spec.name}: {cause}")
     text = unseal(secret.spec.data).decode(errors="replace")
     if STACK_LABEL in secret.spec.labels and (name := non_credential_variable(text)):
         raise Invalid(

@@ -119,7 +119,8 @@ class Buildah:
     ) -> str:
         """Run buildah and return its standard output. Raises Invalid with buildah's reason. Cancelling kills buildah.
 
-        Standard error goes to `error_output`, or else to `progress`. With `bars` it includes the number of bytes copied."""
+        Standard error goes to `error_output`, or else to `progress`. With `bars` it includes the number of bytes
+        copied."""
         environment = environment or self.prepare()
         with closing(_Terminal()) if bars else nullcontext() as terminal:
             async with spawn(

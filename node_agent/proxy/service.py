@@ -58,18 +58,18 @@ class Proxy:
         """Set, and then replaced, when the report changes."""
 
     def take(self, table: ProxyTable) -> None:
-        """See ProxyPort."""
+        """Replace the proxy's routes with this table. They take effect in the background."""
         if table is not self._table:
             self._table = table
             self._applied.clear()
             self._pending.set()
 
     async def settled(self) -> bool:
-        """See ProxyPort."""
+        """Wait until the latest table is in effect. Returns False if that takes too long."""
         return await within(SETTLE_TIMEOUT, self._applied.wait())
 
     async def remove(self) -> None:
-        """See ProxyPort."""
+        """Stop the proxy, which otherwise outlives the agent."""
         await asyncio.to_thread(self._driver.stop)
 
     async def reports(self) -> AsyncIterator[ProxyReport]:
