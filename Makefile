@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
-SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks scripts
+SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks scripts examples
 
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
