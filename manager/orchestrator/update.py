@@ -16,8 +16,9 @@ ends that phase.
 A task that fills an empty slot and fits on no node neither blocks the update nor counts as a failure. A running task is
 never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
 
-A caller that changes a service's spec sets `update_status` to None and sets `previous_spec`. A caller that requests a
-rollback restores the previous spec and sets `rollback_started`."""
+A caller that changes a service's spec sets `update_status` to None and sets `previous_spec`. Replacement tasks that are
+still starting, and match the new spec too, become part of the next update. A caller that requests a rollback restores
+the previous spec and sets `rollback_started`."""
 
 from __future__ import annotations
 
@@ -55,6 +56,7 @@ from pyswarm.status.reasons import (
 from pyswarm.status.tasks import (
     PAUSED_UPDATE,
     SELF_ENDED,
+    ended_at,
     fits_nowhere,
     held_up,
     in_preflight,
@@ -92,11 +94,14 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
         status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
-        if not todo and context.canary is None:
+        inherited = (
+            sum(_unfinished(context, slot) for slot in (*slots, *paused_slots)) if status is None else 0
+        )
+        if not todo and not inherited and context.canary is None:
             _switch_over(context, (*slots, *paused_slots))  # for tasks that the last update left waiting
             _free_capacity(context, slots)
             return
-        status = _begin(context, len(todo), status)
+        status = _begin(context, len(todo) + inherited, status)
         _begin_canary(context, (*slots, *paused_slots))
     assert status is not None
     if not status.total and todo:
@@ -225,14 +230,25 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
     return not context.clean(newest)
 
 
-def _created_by_update(task: Task, status: UpdateStatus) -> bool:
-    """Return whether the task was created since the update started."""
-    return task.meta.created_at >= status.started_at
+def _unfinished(context: ServiceContext, slot: Slot) -> bool:
+    """Return whether the slot has a replacement task of the current spec that does not run yet."""
+    return any(
+        task.rollout == "replacing" and context.clean(task) and not running(task) for task in slot.live
+    )
+
+
+def _part_of_update(task: Task, status: UpdateStatus) -> bool:
+    """Return whether the task was created since the update started, or is an earlier update's replacement task that had
+    neither started nor failed by then."""
+    if task.meta.created_at >= status.started_at:
+        return True
+    ended = ended_at(task) if task.status.state in SELF_ENDED else math.inf
+    return task.rollout == "replacing" and (running_since(task) or ended) > status.started_at
 
 
 def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
     for task in reversed(slot.live):
-        if task.rollout in ROLLED_OUT and _created_by_update(task, status) and context.clean(task):
+        if task.rollout in ROLLED_OUT and _part_of_update(task, status) and context.clean(task):
             if not running(task):
                 return None if task.rollout == "filling" and fits_nowhere(task) else task
             until = running_since(task) + rollout_config(context.service).delay
@@ -248,7 +264,7 @@ def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task 
     None."""
     for task in reversed(slot.tasks):
         if context.clean(task):
-            return task if _created_by_update(task, status) and failed_rollout(context, task) else None
+            return task if _part_of_update(task, status) and failed_rollout(context, task) else None
     return None
 
 
@@ -348,7 +364,7 @@ def _failure_cause(
     if failures:
         tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
         own = (
-            t for t in tried if t.rollout in ROLLED_OUT and _created_by_update(t, status) and context.clean(t)
+            t for t in tried if t.rollout in ROLLED_OUT and _part_of_update(t, status) and context.clean(t)
         )
         first_failed = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
         return reason(Code.TASK_FAILED, task_error(first_failed.status), task=first_failed.id)
@@ -558,7 +574,7 @@ def _monitored(context: ServiceContext, slots: Sequence[Slot], status: UpdateSta
         running_since(task) + period
         for slot in slots
         for task in slot.live
-        if task.rollout in ROLLED_OUT and _created_by_update(task, status) and running(task)
+        if task.rollout in ROLLED_OUT and _part_of_update(task, status) and running(task)
     ]
     pending = [end for end in ends if end > context.now]
     if pending:

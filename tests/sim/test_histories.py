@@ -38,6 +38,7 @@ REGRESSION_SEEDS = {
     718694: "a paused rollback has empty slots, which are no reason to go on",
     730211: "a volume that was only read is to be written to, during an update that starts first",
     2000517: "another slot starts while successors that the update gave up on are in their preflight",
+    5002168: "constraints change while an earlier update's successor waits on a node that is cut off",
 }
 
 
