@@ -16,7 +16,7 @@ from cli.app import (
     warn,
 )
 from cli.commands.stack import stack_argument
-from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
+from cli.compose.files import Sources, environment_options, explained, rendered, show_warnings, warnings_of
 from cli.lazy import GoCommand, option_set
 from cli.output.domains import show_addresses
 from cli.parsing.parameters import DURATION
@@ -67,14 +67,7 @@ files_option = option_set(
 
 compose_options = option_set(
     files_option,
-    click.option(
-        "--env-file",
-        "env_files",
-        multiple=True,
-        metavar="FILE",
-        help="Read variables from this file instead of .env.",
-    ),
-    click.option("--profile", "profiles", multiple=True, help="Enable a profile."),
+    environment_options,
     click.option("--project-directory", default="", help="Base directory for relative paths."),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
@@ -420,14 +413,7 @@ async def _show_plan(
 
 @click.command(cls=GoCommand)
 @files_option
-@click.option(
-    "--env-file",
-    "env_files",
-    multiple=True,
-    metavar="FILE",
-    help="Read variables from this file instead of .env.",
-)
-@click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
+@environment_options
 @click.option("--format", type=click.Choice(("yaml", "json")), default="yaml", show_default=True)
 @click.option("--skip-interpolation", is_flag=True, help="Leave variables in place.")
 def config(format: str, skip_interpolation: bool, **options: Any) -> None:

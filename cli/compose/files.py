@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 import click
 
 from cli.app import warn
+from cli.lazy import option_set
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
@@ -121,6 +122,18 @@ class _LoadArguments(TypedDict):
     env_files: Sequence[Path]
     environ: Mapping[str, str]
     stdin: Callable[[], str]
+
+
+environment_options = option_set(
+    click.option(
+        "--env-file",
+        "env_files",
+        multiple=True,
+        metavar="FILE",
+        help="Read variables from this file instead of .env.",
+    ),
+    click.option("--profile", "profiles", multiple=True, help="Enable a profile."),
+)
 
 
 @dataclass(slots=True)

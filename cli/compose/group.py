@@ -7,7 +7,15 @@ from typing import Any
 import click
 
 from cli.app import warn
-from cli.compose.files import Settings, Sources, explained, show_warnings, store_settings, warnings_of
+from cli.compose.files import (
+    Settings,
+    Sources,
+    environment_options,
+    explained,
+    show_warnings,
+    store_settings,
+    warnings_of,
+)
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 
@@ -81,14 +89,7 @@ class _Group(LazyGroup):
     help="Compose file; repeat for overrides, - for stdin.",
 )
 @click.option("-p", "--project-name", default="", help="Project name.")
-@click.option(
-    "--env-file",
-    "env_files",
-    multiple=True,
-    metavar="FILE",
-    help="Read variables from this file instead of .env.",
-)
-@click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
+@environment_options
 @click.option("--project-directory", default="", help="Base directory for relative paths.")
 @click.option("--workdir", default="", hidden=True)
 @click.option("--strict", is_flag=True, help="Treat warnings as errors.")
