@@ -109,6 +109,7 @@ class Proxy:
             return
         self._endpoints = endpoints
         await unbroken(asyncio.to_thread(self._driver.apply, table, reachable))
+        self._publish(self._driver.report())
         if not self._pending.is_set():
             self._applied.set()
 

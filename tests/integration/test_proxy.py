@@ -342,6 +342,14 @@ async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
     assert rig.pid == pid
 
 
+async def test_the_report_is_current_when_a_table_has_settled(rig, monkeypatch):
+    monkeypatch.setattr("node_agent.proxy.service.PERIOD", 0.001)  # counters are read after every change
+    app = await rig.app("a")
+    for host in ("one.test", "two.test"):
+        report = await rig.serve(service("web", [plain(host)], app))
+        assert [each.host for each in report.routes] == [host]
+
+
 async def test_connections_survive_reloads_and_find_the_new_tasks(rig):
     old, new, own = await rig.app("old"), await rig.app("new"), certificate("shop.test")
     route = Route(host="shop.test", https_redirect=False)
