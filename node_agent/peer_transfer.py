@@ -20,8 +20,10 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from io import FileIO
 from pathlib import Path
+from typing import TypeVar
 
 from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
 from pyswarm.clock import Clock
@@ -31,6 +33,7 @@ from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)
 
+T = TypeVar("T")
 CONNECT_TIMEOUT = 1.0
 """Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `RETRY_AFTER`
 seconds."""
@@ -124,7 +127,9 @@ class PeerTransfers:
 
     async def _greet(self, caller: socket.socket) -> None:
         try:
-            connection, transfer = await asyncio.to_thread(self._read_greeting, caller)
+            connection, transfer = await _open_in_thread(
+                partial(self._read_greeting, caller), lambda greeting: greeting[0].close()
+            )
         except (OSError, ValueError, TypeError, LookupError, PyswarmError) as error:
             log.info("refused a connection for a volume or image transfer: %s", error)
             caller.close()
@@ -191,7 +196,7 @@ class PeerTransfers:
         if self._clock.monotonic() - self._last_failure.get(to.at, -RETRY_AFTER) < RETRY_AFTER:
             return None
         try:
-            return await asyncio.to_thread(self._connect, to, name, number)
+            return await _open_in_thread(partial(self._connect, to, name, number), ssl.SSLSocket.close)
         except (OSError, ValueError) as error:
             log.info("%s is transferred through the managers: %s: %s", name, to.at, error)
             self._last_failure[to.at] = self._clock.monotonic()
@@ -238,6 +243,16 @@ class PeerTransfers:
         context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")
         context.load_verify_locations(self._certs / "ca.pem")
         return context
+
+
+async def _open_in_thread(open: Callable[[], T], close: Callable[[T], None]) -> T:
+    """Open a connection in a thread. If the caller is cancelled meanwhile, it is closed as soon as it is open."""
+    opening = asyncio.get_running_loop().run_in_executor(None, open)
+    try:
+        return await asyncio.shield(opening)
+    except asyncio.CancelledError:
+        opening.add_done_callback(lambda done: done.exception() or close(done.result()))
+        raise
 
 
 @asynccontextmanager

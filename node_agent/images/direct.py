@@ -50,8 +50,10 @@ class DirectImages:
                 run_concurrently(anext(relayed, None)) as (first,),
             ):
                 await until_first(first, arrival)
-                if arrival.done():
+                # The sender's error can get here before its connection does.
+                if arrival.done() or (offered and isinstance(first.exception(), Unavailable)):
                     self._broken.add(reference)
+                if arrival.done():
                     while piece := await self._run_blocking(arrival.result(), _receive):
                         yield piece
                     self._broken.discard(reference)

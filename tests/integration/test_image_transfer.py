@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
@@ -178,7 +179,7 @@ async def test_a_broken_transfer_continues(lab: Lab, images: Images, continues: 
     assert sum(sent) < size + 10_000 if continues else sent[-1] > size
 
 
-@pytest.mark.parametrize("fault", ["", "unreachable", "breaks"])
+@pytest.mark.parametrize("fault", ["", "unreachable", "breaks", "breaks before it is accepted"])
 async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manager(
     lab: Lab, images: Images, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -203,8 +204,15 @@ async def test_a_large_image_goes_directly_to_the_node_or_else_through_the_manag
         )
         return named_pieces(link.client, asked)
 
-    if fault == "breaks":
+    def slow_greeting(caller, read=pair.ends["two"]._read_greeting):
+        greeting = read(caller)
+        time.sleep(1)
+        return greeting
+
+    if fault.startswith("breaks"):
         images.export = breaking
+    if fault == "breaks before it is accepted":
+        monkeypatch.setattr(pair.ends["two"], "_read_greeting", slow_greeting)
     async with another(lab, 2, partial(DirectImages(pair.ends["two"]).fetch, relay)) as second:
         assert (await second.ensure(f"a@{await images.resolve('a')}", "build", "")).id == image_id
     assert (link.bytes > 500_000) if fault else (link.bytes == 0)
