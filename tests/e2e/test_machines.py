@@ -396,7 +396,9 @@ def test_a_machine_that_cannot_be_reached_holds_up_no_command(swarm: LabCluster,
 
 
 def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm: LabCluster) -> None:
-    serve(swarm, "web", "--replicas", "4", "--constraint", "node.role==worker", count=4)
+    # With a restart policy, the node would restart the container itself if the manager took over 5 s to return.
+    flags = ("--replicas", "4", "--constraint", "node.role==worker", "--restart-condition", "none")
+    serve(swarm, "web", *flags, count=4)
     first, worker = swarm.lab.machine("m1"), swarm.lab.machine("w1")
     here = containers_of(worker)
     there = containers_of(swarm.lab.machine("w2"))
@@ -415,6 +417,7 @@ def test_containers_outlive_the_manager_and_exits_are_reported_afterwards(swarm:
     )
     stored = next(t for t in swarm.tasks("web") if t.id == victim)
     assert stored.status.exit_code == 137
+    swarm.cli("service", "update", "-d", "--restart-condition", "any", "--restart-delay", "0s", "web")
     swarm.wait_running("web", 4)
     assert containers_of(worker)[survivor] == here[survivor]
     assert containers_of(swarm.lab.machine("w2")) == there
