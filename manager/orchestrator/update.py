@@ -103,6 +103,8 @@ def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequen
             return
         status = _begin(context, len(todo) + inherited, status)
         _begin_canary(context, (*slots, *paused_slots))
+        if inherited:
+            _record_exclusive_volume(context)
     assert status is not None
     if not status.total and todo:
         status = _write(

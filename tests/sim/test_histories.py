@@ -39,6 +39,7 @@ REGRESSION_SEEDS = {
     730211: "a volume that was only read is to be written to, during an update that starts first",
     2000517: "another slot starts while successors that the update gave up on are in their preflight",
     5002168: "constraints change while an earlier update's successor waits on a node that is cut off",
+    5004721: "a service is scaled during a start-first update that has to stop first because of its volume",
 }
 
 
