@@ -200,7 +200,7 @@ def _print(
         print(f"{floor:12.1f} {up:9.1f} {up / floor:6.2f} {delete:12.1f} {down:9.1f} {down / delete:6.2f}")
     starts = statistics.median(up / floor for floor, up, _, _ in rows)
     stops = statistics.median(down / delete for _, _, delete, down in rows)
-    print(f"median ratio: start {starts:.2f} (goal 2), stop {stops:.2f} (goal 2)")
+    print(f"median ratio: start {starts:.2f} (goal 1.2), stop {stops:.2f} (goal 2)")
     print(
         f"\nwhere a task's time goes (last wave; spans overlap, {wave.up / (TASKS - 1) * 1000:.1f} ms a task in all)"
     )
