@@ -79,9 +79,9 @@ PAUSED_CHECK_PERIOD = 60.0
 
 
 def advance(context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot] = ()) -> None:
-    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. The `paused_slots` slots
-    are on paused nodes: they get no new tasks, but tasks that they are already starting still count towards the
-    update's parallelism."""
+    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. `paused_slots` are on
+    paused nodes: they get no new tasks, but tasks that they are already starting still count towards the update's
+    parallelism."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         if not held_up(context.service):
