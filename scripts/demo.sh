@@ -40,8 +40,8 @@ The shop runs at http://localhost:$port/. Now try:
   $pyswarm top
   make demo-down
 
-With a second machine the containers would spread over both, port $port would answer on each of them, and the shop would
-go on when one is lost. To see it without one: $pyswarm lab up. To have it:
+With a second machine, the containers spread over both nodes and port $port answers on each. To try several nodes on
+this machine instead, run: $pyswarm lab up
 
 TEXT
     $pyswarm join-token worker
