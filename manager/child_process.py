@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.concurrency import both
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 
 STDERR_TAIL_BYTES = 4096
 """The number of bytes kept from the end of a subprocess's standard error."""
@@ -35,7 +35,7 @@ async def run(
     """Run the command and wait for it to exit. Raises TimeoutError after `timeout`, or TooMuchOutput if it writes more
     than `max_bytes` bytes. In both cases, and when the caller is cancelled, the process and its children are killed.
     The process is also killed if the manager dies."""
-    command = ("setpriv", "--pdeathsig", "KILL", *command)
+    command = (*DIE_WITH_PARENT, *command)
     async with (
         spawn(*command, stdin=asyncio.subprocess.PIPE, env=environment, umask=0o022, group=True) as process,
         asyncio.timeout(timeout),

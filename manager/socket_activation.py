@@ -12,7 +12,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from pyswarm.concurrency import within
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +58,7 @@ async def _wait_for_client(sockets: Mapping[str, socket.socket]) -> None:
 async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, int]) -> int:
     """Run the server and return its exit code. It is killed if the manager dies."""
     async with spawn(
-        *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", module, *arguments),
+        *(*DIE_WITH_PARENT, sys.executable, "-m", module, *arguments),
         *(f"{kind}={descriptor}" for kind, descriptor in descriptors.items()),
         stdout=None,
         stderr=None,

@@ -28,7 +28,7 @@ from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import write_private
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
 
@@ -271,7 +271,7 @@ class EtcdProcess:
         try:
             self._log_start = os.fstat(output).st_size
             self._process = await asyncio.create_subprocess_exec(  # noqa: TID251 - `stop` ends it
-                *("setpriv", "--pdeathsig", "KILL", path, *flags),
+                *(*DIE_WITH_PARENT, path, *flags),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

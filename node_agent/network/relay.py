@@ -20,7 +20,7 @@ from typing import cast
 from node_agent.network.tcp_proxy import SERVING, Target, TcpProxy, send_port
 from pyswarm.concurrency import Background
 from pyswarm.host.limits import is_scarce
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 
 _log = logging.getLogger(__name__)
 
@@ -152,7 +152,7 @@ class Relay:
         async with AsyncExitStack() as stack:
             stack.enter_context(ours)
             stack.enter_context(theirs)
-            command = ("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "node_agent.network.tcp_proxy")
+            command = (*DIE_WITH_PARENT, sys.executable, "-m", "node_agent.network.tcp_proxy")
             try:
                 process = await stack.enter_async_context(
                     spawn(

@@ -26,7 +26,7 @@ from pyswarm.clock import Clock, RandomIds
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
-from pyswarm.host.subprocesses import spawn
+from pyswarm.host.subprocesses import DIE_WITH_PARENT, spawn
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec
 
@@ -150,7 +150,7 @@ class SandboxedBuilds:
         ):
             command = (
                 *in_cgroup,
-                *("setpriv", "--pdeathsig=KILL"),  # only the agent enforces the limits of time and disk space
+                *DIE_WITH_PARENT,  # only the agent enforces the limits of time and disk space
                 *("nsenter", f"--net={self._paths.netns(build_id)}"),
                 *("unshare", "--mount", "--pid", "--ipc", "--uts", "--cgroup", "--kill-child"),
                 *(sys.executable, "-m", jail.__name__, str(directory), str(self._paths.task_run(build_id))),

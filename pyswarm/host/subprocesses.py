@@ -16,6 +16,8 @@ from pyswarm.concurrency import both, within
 Stream = IO[bytes] | int | None
 """A file, a descriptor, `PIPE`, `DEVNULL`, or None for the stream of this process."""
 
+DIE_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
+"""A command prefix that makes the kernel kill the command when the thread that started it exits."""
 PIPE_TIMEOUT = 30.0
 """Seconds to wait for a killed process's pipes to close. One of its children may keep them open."""
 _BUFFER = 1 << 16
