@@ -23,7 +23,8 @@ FIRST_ID = 0x7000_0000
 """
 IDS = 1 << 24
 """The number of ids mapped into the sandbox. Images may contain files whose owners have ids far above 65535."""
-STORE, WORK = Path("/store"), Path("/work")
+STORE, WORK = Path("/.sandbox/store"), Path("/.sandbox/work")
+"""The writable directories. Their mount points must not hide pyswarm's code, wherever it is installed."""
 _CODE = Path(__file__).resolve().parents[2]
 _VISIBLE_PATHS = (
     *("/usr", "/bin", "/sbin", "/lib", "/lib64"),
@@ -60,7 +61,7 @@ def _change_root(directory: Path, files: Path) -> None:
     for name in _DEVICES:
         _bind(Path("/dev", name), root / "dev" / name, 0)
     for path in (STORE, WORK):
-        _bind(directory / path.name, root / path.name, MS_NODEV)
+        _bind(directory / path.name, root / path.relative_to("/"), MS_NODEV)
     for name in ("proc", "sys/fs/cgroup", "old"):
         (root / name).mkdir(parents=True)
     mounts.mount("proc", root / "proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
