@@ -105,6 +105,8 @@ class Agent:
         self._fail = fail
         self.started: Callable[[Task, str], None] = lambda task, node_id: None
         """Called for each container that starts."""
+        self.completed: Callable[[str], None] = lambda task_id: None
+        """Called for each container that exits with 0."""
         self.partitioned = False
         """Whether no message gets through (a partition, or an agent that hangs)."""
         self.tasks_by_id: dict[str, LocalTask] = {}
@@ -392,6 +394,8 @@ class Agent:
             await self._wait_for_change(local, None if local.dies_at is None else local.dies_at - now)
             return
         local.container = "ended"
+        if local.exit_code == 0:
+            self.completed(local.task.id)
         ended = Exit(code=local.exit_code)
         error = exit_error(ended)
         self._update_status(

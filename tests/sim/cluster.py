@@ -61,6 +61,8 @@ class CheckedServer(MemoryServer):
         self.container_runs: Callable[[Task], bool] = lambda task: False
         self.undisturbed: Callable[[Task], bool] = lambda task: False
         """Whether the task's container runs and its agent has not been told to stop it."""
+        self.completed: set[str] = set()
+        """The ids of the tasks whose containers have exited with 0."""
         self._evicted: dict[str, Task] = {}
 
     def apply(self, changes: Sequence[Change], fence: Fence | None) -> int:
@@ -91,7 +93,7 @@ class CheckedServer(MemoryServer):
         try:
             if not leads:
                 raise Violated("a manager that is not the leader has committed")
-            check_step(before, self.world, changed, VirtualClock().now())
+            check_step(before, self.world, changed, VirtualClock().now(), self.completed)
             self._check_records_outlive_containers(changed)
             self._note_evictions(changed)
             check_survivors(before, self.world, filter(self.undisturbed, self._evicted.values()))
@@ -317,6 +319,7 @@ class SimCluster:
             id, description, self.leader, self.serves, self.clock, self.rng, self.network, self.fail
         )
         agent.started = self.disks.start
+        agent.completed = self.server.completed.add
         self.agents[id] = agent
         agent.start()
         return id

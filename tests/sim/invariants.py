@@ -7,7 +7,7 @@ and `pyswarm.specs` with the reconcilers.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from pyswarm.objects import (
@@ -123,17 +123,21 @@ def show(task: Task) -> str:
 
 
 def check_step(
-    before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]], now: float
+    before: World,
+    after: World,
+    changed: Mapping[str, tuple[Object | None, Object | None]],
+    now: float,
+    completed: Container[str],
 ) -> None:
-    """Check all invariants of one commit."""
+    """Check all invariants of one commit. `completed` has the ids of the tasks whose containers have exited with 0."""
     for old, new in changed.values():
         if isinstance(old, Task) and isinstance(new, Task):
             _check_state_transition(old, new, _node_returned(old.node_id, before, after))
         if isinstance(new, Task):
             _check_placement(old if isinstance(old, Task) else None, new, after)
             _check_volume_affinity(old if isinstance(old, Task) else None, new, before, after)
-        if isinstance(old, Volume) and isinstance(new, Volume) and old.move and new.move:
-            require(old.node_id == new.node_id, f"volume {new.spec.name} changed its home while it moves")
+        if isinstance(old, Volume) and isinstance(new, Volume):
+            _check_home_during_move(old, new)
     by_service = after.by_service()
     for service in _affected_services(after, changed):
         tasks = by_service.get(service.id, [])
@@ -154,12 +158,25 @@ def check_step(
     _check_unique_allocations(after)
     _check_updates(before, after, changed)
     _check_no_stop_without_successor(before, after, changed)
-    _check_dependencies(changed, after)
+    _check_dependencies(changed, after, completed)
     for old, new in changed.values():
         if isinstance(new, Task) and isinstance(old, Task | None):
             _check_starts_after_predecessor(old, new, by_service.get(new.service_id, []), after, now)
         if isinstance(new, Service) and isinstance(old, Service):
             _check_update_failure_ratio(old, new, by_service.get(new.id, []))
+
+
+def _check_home_during_move(old: Volume, new: Volume) -> None:
+    """A moving volume keeps its home node. A user who assigns it to another node ends the move; if that node is
+    drained, the next move begins in the same commit."""
+    if old.move is None or new.move is None or old.node_id == new.node_id:
+        return
+    assigned = old.spec.labels.get(MOVED_LABEL) != new.spec.labels.get(MOVED_LABEL)
+    next_move = new.move.since > old.move.since and new.move.phase == "copying" and not new.move.known
+    require(
+        assigned and requested_node(new) == new.node_id and next_move,
+        f"volume {new.spec.name} changed its home while it moves",
+    )
 
 
 def _affected_services(
@@ -590,7 +607,9 @@ def _check_update_failure_ratio(old: Service, new: Service, tasks: list[Task]) -
     )
 
 
-def _check_dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], after: World) -> None:
+def _check_dependencies(
+    changed: Mapping[str, tuple[Object | None, Object | None]], after: World, completed: Container[str]
+) -> None:
     """No task starts before its dependencies are met."""
     for old, new in changed.values():
         if not isinstance(new, Task) or new.desired_state not in (TaskState.RUNNING, TaskState.COMPLETE):
@@ -608,24 +627,23 @@ def _check_dependencies(changed: Mapping[str, tuple[Object | None, Object | None
             # A dependency that was met may end in the same commit.
             before_commit = [old for old, _ in changed.values() if isinstance(old, Task)]
             siblings = [t for t in (*after.tasks.values(), *before_commit) if t.service_id == other.id]
-            if dep.condition == "service_completed_successfully":
-                met = any(t.status.state == TaskState.COMPLETE for t in siblings)
-                # A cron job's next run was due: the task has completed and left the history in this commit.
-                met = met or bool(
-                    other.spec.cron and any(live(t) and t.id not in after.tasks for t in siblings)
-                )
-            else:
-                met = any(running(t) and wanted(t) for t in siblings)
-                if dep.condition == "service_started":
-                    met = met or any(_started(t) for t in siblings)
+            # If a cron job's next run is due, one commit records a task's completion and deletes the task. The store
+            # never shows it as completed, so only its node can confirm that.
+            done = any(
+                t.status.state == TaskState.COMPLETE or (t.id not in after.tasks and t.id in completed)
+                for t in siblings
+            )
+            up = any(running(t) and wanted(t) for t in siblings)
+            met = {
+                "service_completed_successfully": done,
+                "service_healthy": up,
+                "service_started": done or up or any(_starting(t) for t in siblings),
+            }[dep.condition]
             require(met or not dep.required, f"started before {dep.service} ({dep.condition}): {show(new)}")
 
 
-def _started(task: Task) -> bool:
-    state = task.status.state
-    return state == TaskState.COMPLETE or (
-        state == TaskState.STARTING and bool(task.status.started_at) and wanted(task)
-    )
+def _starting(task: Task) -> bool:
+    return task.status.state == TaskState.STARTING and bool(task.status.started_at) and wanted(task)
 
 
 def check_converged(world: World) -> None:

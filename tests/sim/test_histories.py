@@ -40,6 +40,8 @@ REGRESSION_SEEDS = {
     2000517: "another slot starts while successors that the update gave up on are in their preflight",
     5002168: "constraints change while an earlier update's successor waits on a node that is cut off",
     5004721: "a service is scaled during a start-first update that has to stop first because of its volume",
+    5006085: "a user assigns a moving volume to a drained node, so that its next move begins at once",
+    5006596: "a cron job that is a dependency completes, and its next run begins in the same commit",
 }
 
 
