@@ -17,8 +17,8 @@ A task that fills an empty slot and fits on no node neither blocks the update no
 never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
 
 A caller that changes a service's spec sets `update_status` to None and sets `previous_spec`. Replacement tasks that are
-still starting, and match the new spec too, become part of the next update. A caller that requests a rollback restores
-the previous spec and sets `rollback_started`."""
+still starting or being monitored, and match the new spec too, become part of the next update. A caller that requests a
+rollback restores the previous spec and sets `rollback_started`."""
 
 from __future__ import annotations
 
@@ -233,24 +233,29 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _unfinished(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot has a replacement task of the current spec that does not run yet."""
-    return any(
-        task.rollout == "replacing" and context.clean(task) and not running(task) for task in slot.live
-    )
+    """Return whether the slot has a replacement task of the current spec that is still starting or being monitored."""
+    return any(context.clean(task) and _unproven_at(context, task, context.now) for task in slot.live)
 
 
-def _part_of_update(task: Task, status: UpdateStatus) -> bool:
-    """Return whether the task was created since the update started, or is an earlier update's replacement task that had
-    neither started nor failed by then."""
-    if task.meta.created_at >= status.started_at:
-        return True
-    ended = ended_at(task) if task.status.state in SELF_ENDED else math.inf
-    return task.rollout == "replacing" and (running_since(task) or ended) > status.started_at
+def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
+    """Return whether the task is a replacement that had not failed by this time, and was still starting or in its
+    `monitor` period. A task that is not newer than the rollback target has already passed that period, even if
+    `monitor` is longer now."""
+    if task.rollout != "replacing" or (task.status.state in SELF_ENDED and ended_at(task) <= time):
+        return False
+    service, since = context.service, running_since(task)
+    passed = service.previous_spec is None or task.spec_version <= service.previous_spec_version
+    return not since or since + (0.0 if passed else monitor_period(service)) > time
+
+
+def _part_of_update(context: ServiceContext, task: Task, status: UpdateStatus) -> bool:
+    """Return whether the task was created since the update started, or was inherited from an unfinished update."""
+    return task.meta.created_at >= status.started_at or _unproven_at(context, task, status.started_at)
 
 
 def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
     for task in reversed(slot.live):
-        if task.rollout in ROLLED_OUT and _part_of_update(task, status) and context.clean(task):
+        if task.rollout in ROLLED_OUT and _part_of_update(context, task, status) and context.clean(task):
             if not running(task):
                 return None if task.rollout == "filling" and fits_nowhere(task) else task
             until = running_since(task) + rollout_config(context.service).delay
@@ -266,7 +271,7 @@ def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task 
     None."""
     for task in reversed(slot.tasks):
         if context.clean(task):
-            return task if _part_of_update(task, status) and failed_rollout(context, task) else None
+            return task if _part_of_update(context, task, status) and failed_rollout(context, task) else None
     return None
 
 
@@ -366,7 +371,9 @@ def _failure_cause(
     if failures:
         tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
         own = (
-            t for t in tried if t.rollout in ROLLED_OUT and _part_of_update(t, status) and context.clean(t)
+            t
+            for t in tried
+            if t.rollout in ROLLED_OUT and _part_of_update(context, t, status) and context.clean(t)
         )
         first_failed = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
         return reason(Code.TASK_FAILED, task_error(first_failed.status), task=first_failed.id)
@@ -576,7 +583,7 @@ def _monitored(context: ServiceContext, slots: Sequence[Slot], status: UpdateSta
         running_since(task) + period
         for slot in slots
         for task in slot.live
-        if task.rollout in ROLLED_OUT and _part_of_update(task, status) and running(task)
+        if task.rollout in ROLLED_OUT and _part_of_update(context, task, status) and running(task)
     ]
     pending = [end for end in ends if end > context.now]
     if pending:
