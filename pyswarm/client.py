@@ -106,7 +106,8 @@ if TYPE_CHECKING:
 ObjectT = TypeVar("ObjectT", bound=Object)
 
 WRITE_CHANCES = 100
-"""Maximum number of attempts for a write that keeps losing to concurrent writes."""
+"""Maximum number of attempts for an update that keeps failing with Conflict, because other writers change the same
+object."""
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec | NodeSpec | ClusterSpec
 
 _BOX: Mapping[type, str] = {
@@ -171,9 +172,9 @@ class Client:
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
-        """Connect through the manager's Unix socket. Raises Unavailable if there is none, and PermissionDenied if this
-        user cannot access it. With `at_once`, unary calls are made synchronously, without an event loop (see
-        `sync_grpc`)."""
+        """Connect through the manager's Unix socket. Raises Unavailable if the socket does not exist, and
+        PermissionDenied if this user cannot access it. With `at_once`, unary (non-streaming) calls block instead of
+        using an event loop (see `sync_grpc`)."""
         try:
             exists = socket.exists()
         except PermissionError:
@@ -211,8 +212,8 @@ class Client:
 
     def speaking_for(self, caller: Peer) -> Self:
         """Return a client on the same connection whose calls are made on behalf of `caller`. The manager's own
-        processes (web UI, Engine API) use this to act for their users. Closing this client closes the returned one
-        too."""
+        processes (web UI, Engine API) use this to act for their users. The two clients share the connection, so closing
+        the original client also closes the returned one."""
         other = copy(self)
         other._stub = self._stub.speaking_for(caller)
         return other
@@ -354,17 +355,20 @@ class Client:
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def bind(self, volume: Volume, node: str) -> Volume:
-        """Declare that the volume's data is on a node (name or id; "" for any), without copying anything. Its tasks
-        then run there and leave other nodes."""
+        """Declare that the volume's data is on `node` (a name or id), without copying anything. The tasks that mount
+        the volume then move to that node. With "", the volume has no home node, and its tasks may start on any node."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def _update_unless_changed(
         self, read: ObjectT, request: UpdateRequest, *guarded_fields: str
     ) -> ObjectT:
-        """Send an update request, and raise Conflict only if one of the object's `guarded_fields` has changed
-        since it was `read`. Other changes are retried, because an object's version also grows with status changes, such
-        as a node's health, an update's progress or a volume's replicas."""
+        """Send an update request for an object, given as `read` in the state in which the caller read it. Raises
+        Conflict only if one of the `guarded_fields` has changed since then.
+
+        If only other fields have changed, the request is retried with the new version. This is needed because status
+        changes, such as a node's health, an update's progress or a volume's replicas, also increment an object's
+        version."""
 
         def over(now: ObjectT) -> UpdateRequest:
             same = all(getattr(now, name) == getattr(read, name) for name in guarded_fields)
@@ -373,7 +377,8 @@ class Client:
         return await self._write(read, over)
 
     async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
-        """Send the request for the object, and retry with the newer version after a concurrent write."""
+        """Send the update that `request(obj)` builds. If another writer has changed the object in the meantime, read
+        the object again, rebuild the request and retry."""
         attempts_left = WRITE_CHANCES
         while True:
             try:
@@ -522,7 +527,7 @@ class Client:
         """Have the leader send a test message to a notification channel. Raises an error if the delivery fails."""
         await self._stub.unary("Control.TestChannel", ChannelRequest(name=name), timeout=90)
 
-    # ------------------------------------------------------------------------------ people
+    # ------------------------------------------------------------------------------ users
 
     async def users(self) -> tuple[User, ...]:
         return (await self._stub.unary("Control.Users", Empty())).users
@@ -541,8 +546,10 @@ class Client:
         await self._stub.unary("Control.SetPassword", request)
 
     async def sign_in(self, name: str, password: str, source: str) -> SignInResponse:
-        """Sign a user in, on behalf of one of the manager's own processes, which then uses `speaking_for(Peer("user",
-        session=...))`. Raises PermissionDenied."""
+        """Sign a user in and return the new session. Raises PermissionDenied if the sign-in is refused.
+
+        One of the manager's own processes, such as the web UI, calls this. That process then acts for the user with
+        `speaking_for(Peer("user", session=...))`."""
         return await self._stub.unary(
             "Control.SignIn", SignInRequest(name=name, password=password, source=source)
         )
@@ -569,8 +576,8 @@ class Client:
         brief: bool = False,
         marked: bool = False,
     ) -> AsyncIterator[EventMessage]:
-        """Stream changes as they are committed. With `snapshot`, the existing objects come first, then `synced`. See
-        EventsRequest."""
+        """Stream changes to objects as they are committed. With `snapshot`, the stream starts with the existing
+        objects, followed by a `synced` event. See EventsRequest for the other arguments."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
         return self._stub.stream("Control.Events", request)
@@ -603,23 +610,24 @@ class Client:
         return self._stub.stream("Control.Logs", replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[ExecInputMessage]) -> AsyncGenerator[ExecOutputMessage]:
-        """Run a command in a task. The first input carries `start`, and the stream ends with an `exit` message. A
-        caller that leaves early must close it."""
+        """Run a command in a task. The first input message must set the field `start`, and the output stream ends with
+        an `exit` message. A caller that stops reading before then must close the returned generator."""
         return self._stub.duplex("Control.Exec", inputs)
 
     def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncGenerator[NodeReply]:
-        """Send a request to one node's agent (see NodeCommand). The stream ends with `result` or `error`. A caller that
-        leaves early must close it."""
+        """Send a request to one node's agent (see NodeCommand). The stream of replies ends with a `result` or an
+        `error` reply. A caller that stops reading before then must close the returned generator."""
         return self._stub.duplex("Control.Command", inputs)
 
 
 QUIET = 1.0
-"""Seconds without an event after which the replay of past events counts as complete."""
+"""Seconds without an event after which a client assumes that the manager has sent all past events."""
 
 
 REPLAY = 10.0
-"""The value that replaces `QUIET` when the manager was asked to mark the end of the replay. It applies only if the
-manager is too old to send the mark."""
+"""Seconds without an event after which a client stops waiting for the `replayed` event, which marks the end of the past
+events. Managers of older versions never send that event. Used instead of `QUIET` when the client has requested the
+event."""
 
 
 async def ending(
@@ -633,9 +641,9 @@ async def ending(
 ) -> AsyncGenerator[EventMessage]:
     """Yield events until the time `end` (Unix seconds; 0 for never).
 
-    With `past`, the replay of past events is read completely even if `end` has passed. If `marked`, the replay ends at
-    the manager's `replayed` event, and `on_replayed` is called; otherwise it ends when no event arrives for a
-    moment."""
+    `past` means that the stream starts with past events; all of those are yielded, even if `end` has passed. `marked`
+    means that the manager was asked to send a `replayed` event after the past events; `on_replayed` is called when it
+    arrives. Without `marked`, the past events count as complete after `QUIET` seconds without an event."""
     import asyncio
 
     idle_timeout = 0.0 if not past else REPLAY if marked else QUIET

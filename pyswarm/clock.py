@@ -44,8 +44,9 @@ class SystemClock:
 
 
 def in_step(period: float) -> float:
-    """Return the seconds until the next multiple of `period`. All daemons on a machine use the same ticks, so that an
-    idle machine wakes once for all of them. The result is at least a fifth of the period."""
+    """Return the seconds to sleep until the monotonic clock reaches the next multiple of `period`. All daemons on a
+    machine then wake at the same moments, so that an idle machine wakes once for all of them. If that moment is no more
+    than a fifth of the period away, the following multiple is used."""
     left = period - time.monotonic() % period
     return left if left > period / 5 else left + period
 

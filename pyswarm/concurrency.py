@@ -27,7 +27,7 @@ A = TypeVar("A")
 B = TypeVar("B")
 K = TypeVar("K", bound=Hashable)
 AHEAD = 16
-"""Number of a stream's messages that are buffered for its reader."""
+"""The maximum number of messages that `until_cut` reads ahead from a stream and buffers for the consumer."""
 
 
 @overload
@@ -86,8 +86,8 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
 
 
 async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
-    """Wait for `wait` for at most `seconds` (None: forever), and return whether it finished in time. Unlike Python
-    3.11's `wait_for`, this never swallows a cancellation."""
+    """Await `wait` for at most `seconds` (None: forever), and return whether it finished in time. Unlike Python 3.11's
+    `wait_for`, this never swallows a cancellation."""
     try:
         async with asyncio.timeout(seconds):
             await wait
@@ -186,8 +186,10 @@ async def unbroken(work: Awaitable[A]) -> A:
 async def until_cut(
     stream: AsyncGenerator[A, None], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
 ) -> AsyncGenerator[A, None]:
-    """Yield the stream's messages in a way that other code can interrupt. The task that reads the stream is in the set
-    `cutting` while it runs; cancelling that task makes this generator raise `reason()`."""
+    """Yield the messages of `stream`, and let other code interrupt the stream.
+
+    A background asyncio task reads the stream, and is a member of the caller's set `cutting` while it runs. To
+    interrupt the stream, cancel that task: this generator then raises the exception that `reason()` returns."""
     held: deque[A] = deque()
     arrived, has_space = asyncio.Event(), asyncio.Event()
 

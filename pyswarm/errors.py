@@ -129,19 +129,22 @@ _CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, 
 """The error classes that every release of pyswarm knows. Older releases treat any other class name as a plain
 `PyswarmError`."""
 _KINDS = (NoSuchFile, AlreadyExists, InUse)
-"""The error subclasses that were added later. Their name is sent in a separate field, which older releases ignore."""
+"""The error subclasses that were added after those in `_CLASSES`. When such an error is sent to another process, its
+class name goes into a separate field, which older releases ignore."""
 _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
     "MissingProgram": Fatal
 }
 
 
 def class_name(error: BaseException) -> str:
-    """Return the name under which an error is sent: its nearest base class that every release knows."""
+    """Return the class name under which an error is sent to another process: that of its nearest base class that every
+    release knows."""
     return next((cls for cls in type(error).__mro__ if cls in _CLASSES), PyswarmError).__name__
 
 
 def kind_name(error: BaseException) -> str:
-    """Return the name of the error's more specific class, which is sent next to `class_name`; "" if it has none."""
+    """Return the name of the error's class if it is one of the newer subclasses (`_KINDS`), and otherwise "". It is
+    sent to other processes together with the name of the base class (`class_name`)."""
     return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
 
 

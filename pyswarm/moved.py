@@ -1,8 +1,8 @@
 """Keeps modules importable under their names from earlier releases, so that programs and installed systemd units keep
 working.
 
-`pyswarm` installs this finder ahead of Python's own. An old name yields the same module object as the new one, so a
-change to it is visible under both."""
+Importing `pyswarm` installs this module's import finder ahead of Python's own finders. Importing an old name returns
+the same module object as importing the new name, so a change to the module is visible under both names."""
 
 from __future__ import annotations
 
@@ -111,11 +111,13 @@ MOVED_NAMES: Mapping[tuple[str, str], str] = {
     ("pyswarm.concurrency", "ending"): "pyswarm.host.subprocesses",
     ("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date",
 }
-"""(old module, name) -> new module, for a name whose old module cannot import the new one without a cycle."""
+"""Maps (old module, name) to the new module, for single functions and classes that have moved. The old module cannot
+simply import them, because that would create an import cycle."""
 
 
 def moved_names(module: str) -> Callable[[str], Any]:
-    """Return a `__getattr__` for `module` that finds its entries in MOVED_NAMES."""
+    """Return a module-level `__getattr__` for `module`. It looks up names that have moved out of that module in
+    MOVED_NAMES, and imports them from their new module."""
 
     def find(name: str) -> Any:
         if (module, name) not in MOVED_NAMES:
@@ -147,8 +149,8 @@ class _AliasLoader:
         return module
 
     def exec_module(self, module: ModuleType) -> None:
-        """Restore the module's own spec. The module has already run, and the import system has only set the old name's
-        spec on it."""
+        """Restore the module's original `__spec__`, which the import system has overwritten with the spec of the old
+        name. There is nothing to execute, because the module already ran when it was imported under its new name."""
         module.__spec__ = self._spec
 
     def get_code(self, fullname: str) -> CodeType | None:

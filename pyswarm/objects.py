@@ -1,8 +1,8 @@
 """The objects stored in the cluster (node, service, task, network, volume, secret, config, cluster) and their states.
 
-Each field has one writer: users write `spec` through the control API, the orchestrator writes a task's `desired_state`,
-the allocator addresses and ports, the scheduler `node_id`, and the agent `status`. Both the desired and the observed
-state of a task only move forward."""
+Each field has one writer. Users write `spec` through the control API. For a task, the orchestrator writes
+`desired_state`, the allocator writes the addresses and ports, the scheduler writes `node_id`, and the agent writes
+`status`. Both the desired and the observed state of a task only move forward, in the order of `TaskState`."""
 
 from __future__ import annotations
 
@@ -93,21 +93,22 @@ class Argument(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reason(Message):
-    """Why an object is in its state. Code decides by `code` and `arguments`; `text` is only for display.
+    """A structured explanation of why an object is in its state. Program logic uses only `code` and `arguments`; `text`
+    is only for display.
 
-    Create, store and read reasons with `pyswarm.status.reasons`.
-    """
+    Create, store and read reasons with `pyswarm.status.reasons`."""
 
     code: str
-    """A value of `pyswarm.status.codes.Code`, or a code of a newer version."""
+    """The kind of reason: a value of `pyswarm.status.codes.Code`, or an unknown code that a newer pyswarm version
+    wrote."""
     arguments: tuple[Argument, ...] = ()
     causes: tuple[Reason, ...] = ()
     since: float = 0.0
-    """The Unix time since which this reason's code has applied without interruption; 0 for nested causes, and if
-    unknown."""
+    """The Unix time since which the object has continuously had a reason with this code. It is 0 if unknown, and for a
+    reason that is nested in another reason's `causes`."""
     text: str = ""
-    """The reason as a sentence. It is rendered by the version that created the reason, so that every version can
-    display it."""
+    """The reason as a sentence. The pyswarm version that creates the reason renders and stores this text, so that
+    versions that do not know the code can still display it."""
 
     def __str__(self) -> str:
         return self.text or self.code
@@ -176,18 +177,21 @@ class NodeDescription(Message):
     findings: tuple[Finding, ...] = ()
     """The problems that the node's agent has found."""
     volumes: tuple[str, ...] = ()
-    """Named volumes that held data when the agent connected. This locates the volumes of removed stacks, and of
-    clusters that did not yet record where volumes are."""
+    """The named volumes that held data on this node when the agent connected. The managers use this list to find data
+    for which they have no recorded home node: volumes of removed stacks, and volumes from versions that did not record
+    it."""
     volume_filesystem: str = ""
-    """The type of the file system with the node's volumes. "" from agents before 0.3.0, which can neither transfer
-    blocks nor snapshot several volumes at once."""
+    """The type of the file system that holds the node's volumes. Agents before 0.3.0 report "", which also tells the
+    managers that the agent can neither transfer only the changed blocks of a file nor snapshot several volumes at
+    once."""
     volume_reflinks: bool = False
-    """Whether the file system with the node's volumes can clone files (reflinks), which keeps containers paused only
-    briefly for a snapshot."""
+    """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
+    pauses its containers only briefly."""
     docker_socket: bool = False
     """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
-    """Volumes that the machine kept when it left a cluster, each with the node id that the machine had then."""
+    """The volumes that remain on the machine from an earlier membership in a cluster. Maps each volume's name to the
+    node id that the machine had at that time."""
     preflight: bool = False
     """Whether the agent can run a preflight check for a replacement task (`Task.preflight_for`). Agents before 0.3.0
     cannot."""
@@ -204,8 +208,8 @@ class NodeStatus(Message):
     restarting_since: float = 0.0
     """When the agent announced that it is restarting; 0 once it has registered again."""
     answers: bool = False
-    """For a node that is DOWN: whether its machine is still reachable, so that its containers may be running without an
-    agent."""
+    """For a node that is DOWN: whether its machine is still reachable over the network. If so, only the agent may have
+    stopped, and the containers may still be running."""
     reason: Reason | None = None
     """Why the node is not ready; `message` is its text."""
 
@@ -246,12 +250,14 @@ class Node(Message):
     data_path_addr: str = ""
     """Address of the VXLAN endpoint, without port."""
     certificate_serial: str = ""
-    """Serial number of the certificate that the node should use. If it has a different one, it requests a new one."""
+    """The serial number of the certificate that the node should use. A node whose certificate has another serial number
+    requests a new certificate."""
     certificates: tuple[IssuedCertificate, ...] = ()
     """All of the node's certificates that have neither expired nor been revoked. Each is still valid for anyone who has
     its key."""
     certificate_wanted: str = ""
-    """Key id of the CA that should have signed the node's certificate. If another CA did, the node renews it."""
+    """The key id of the CA that should have signed the node's certificate. If another CA signed it, the node renews the
+    certificate."""
 
     @property
     def empties(self) -> bool:
@@ -303,12 +309,14 @@ class UpdateStatus(Message):
     """The earliest time at which the update may start its next batch of tasks, given its `delay` and `monitor`
     settings."""
     total: int = 0
-    """Number of slots to replace when the update started. The failure ratio is relative to it."""
+    """The number of slots (replicas) that had to be replaced when the update started. `max_failure_ratio` is a share of
+    this number."""
     reason: Reason | None = None
-    """The update's current state as a reason. Its cause says what blocks the update or made it fail. `message` begins
-    with this reason's text."""
+    """The update's current state, as a `Reason` whose cause says what blocks the update or made it fail. The field
+    `message` begins with this reason's text."""
     stop_first: Reason | None = None
-    """Why a start-first update stops old tasks first; `message` ends with its text."""
+    """Why an update with `order: start-first` is stopping old tasks first after all. The field `message` ends with this
+    reason's text."""
     rollback_reason: Reason | None = None
     """Why the rollback began. It is kept after the rollback has completed."""
     canary_untested: Reason | None = None
@@ -320,13 +328,14 @@ class JobStatus(Message):
     iteration: int = 0
     last_execution: float = 0.0
     scheduled_since: float = 0.0
-    """When the job's schedule was changed, if that was after its last run. Runs that the new schedule would have had
-    before this time are not caught up."""
+    """When the job's cron schedule was changed, if that was after its last run. Times of the new schedule that lie
+    before this change do not count as missed runs, so no run is started for them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AutoscaleStatus(Message):
-    """The autoscaler's recommendations in the stabilization window: times and replica counts, oldest first."""
+    """The replica counts that the autoscaler has recently recommended (`replicas`), and the time of each recommendation
+    (`at`), oldest first. They cover the stabilization window (`Autoscale.cooldown`)."""
 
     at: tuple[float, ...] = ()
     replicas: tuple[int, ...] = ()
@@ -350,10 +359,11 @@ class Service(Message):
     pending_delete: bool = False
     """Set when a user removes the service. Its tasks are shut down, and then the record is deleted."""
     same_updates: int = 0
-    """Counts updates that did not change the spec, so that, as in Docker, they still produce a new version."""
+    """The number of update requests that did not change the spec. Incrementing it gives the service a new version, as
+    Docker does for every update."""
     in_canary: bool = False
-    """Whether the service's update is in the canary phase. This flag outlasts `update_status`, which each change of
-    `spec` resets."""
+    """Whether the service's update is in the canary phase. The flag is stored outside `update_status`, because each
+    change of `spec` resets that field, and the canary phase must survive such a change."""
 
     @property
     def replicas(self) -> int:
@@ -423,22 +433,23 @@ class TaskStatus(Message):
     image_ports: tuple[int, ...] = ()
     """TCP ports that the image declares with `EXPOSE`, sorted."""
     preflight: PreflightResult | None = None
-    """The result of the preflight check that the task's `preflight_for` requested from its node."""
+    """The result of the preflight check that this task's node ran for the replacement task (see
+    `Task.preflight_for`)."""
     previous_exit_code: int = 0
     """The exit code of the container's previous process, if the container was restarted in place."""
 
 
 @cache
 def _no_spec() -> TaskSpec:
-    """Return the empty spec shared by all tasks that are sent without theirs. A spec is larger than the rest of a
-    task."""
+    """Return one shared, empty `TaskSpec`: the default for tasks that are sent without their spec. Sharing it saves
+    memory, because even an empty spec is larger than the rest of a task."""
     return TaskSpec()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task(Message):
-    """One run of one container of a service: an attempt to fill a replica's slot, or a node's instance of a global
-    service. A task never moves to another node."""
+    """One run of one container of a service. It belongs to one slot (replica) of the service or, for a global service,
+    to one node. A task never moves to another node."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -460,30 +471,32 @@ class Task(Message):
     not_before: float = 0.0
     """The earliest time at which the orchestrator raises `desired_state` from READY to RUNNING (the restart delay)."""
     restarts: int = 0
-    """Number of earlier restarts in this slot with this spec version. Backoff and max_attempts use it."""
+    """The number of earlier restarts in this slot (replica) with this spec version. The restart policy's `max_attempts`
+    is compared with it, unless the policy has a `window`."""
     window_start: float = 0.0
-    """Start of the restart window that `window_restarts` counts in."""
+    """The Unix time at which the restart policy's current `window` began. `window_restarts` is the number of restarts
+    since then."""
     window_restarts: int = 0
     waiting_for: str = ""
     """Why the orchestrator is holding the task back, such as `waiting for db (healthy)`; "" if it is not."""
     slot_volumes: bool = False
-    """Whether the task has its own instance of each named volume, one per replica (see `volume_name`)."""
+    """Whether each replica of the service has its own separate instance of each named volume (see `volume_name`)."""
     backoff: int = 0
-    """Number of consecutive tasks in this slot that crashed without running stably. It is the exponent of the restart
-    delay."""
+    """The number of consecutive earlier tasks in this slot (replica) that crashed before they had run stably. The
+    restart delay doubles with each of them."""
     layer: str = ""
-    """For a run of a standalone container: that container's id. The writable layer is stored under this id, so that it
-    outlives the task."""
+    """If the task is a run of a standalone container: that container's id. The container's writable layer is stored
+    under this id instead of the task's, so that the layer is kept from one run to the next."""
     evicted: bool = False
     """Whether the task was told to stop only because its node went down. It may be kept running if the node returns."""
     rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
-    """The task's role in an update: it replaces a running task (`replacing`), fills an empty slot (`filling`), follows
-    a task that failed in the update (`failed`), or takes over from a healthy task that is being rebalanced
-    (`moving`)."""
+    """Why the task was created, if it is part of an update, a drain or a rebalance. `replacing`: it replaces a running
+    task in an update. `filling`: its slot (replica) was empty. `failed`: it replaces a task that failed during the
+    update. `moving`: it takes over from a healthy task on a node that is being drained or rebalanced."""
     waiting_reason: Reason | None = None
     """The dependencies or the preflight check that the task is waiting for; `waiting_for` is this reason's text."""
     failing_since: float = 0.0
-    """When the first of the `backoff` consecutive failures happened; 0 outside a crash loop."""
+    """The Unix time of the first of the consecutive crashes that the field `backoff` counts; 0 outside a crash loop."""
     proxied: bool = False
     """Whether the task's service had domains when the task was created. Such a task is attached to the ingress network,
     so that the reverse proxy can reach it."""
@@ -507,7 +520,7 @@ if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled import
     __getattr__ = moved_names(__name__)
 
 
-# ---------------------------------------------------------------------------------------------- the rest
+# ---------------------------------------------------------------------------------------------- other objects
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -541,7 +554,7 @@ class VolumeMove(Message):
     to: str
     """The id of the node that will become the volume's home."""
     group: str
-    """Volumes with the same group move together, because tasks mount them together."""
+    """The id of the group of volumes that move together, because tasks mount them together."""
     phase: MovePhase = "copying"
     since: float = 0.0
     known: str = ""
@@ -549,13 +562,15 @@ class VolumeMove(Message):
     error: str = ""
     """Why the move cannot be done."""
     snapshot: str = ""
-    """The backup that the data comes from, or "" if it comes from the home node."""
+    """For a restore: the backup that the data comes from. "" for an ordinary move, whose data comes from the home
+    node."""
     backup: str = ""
-    """When a whole consistency group is restored: the id of this volume's own backup. `snapshot` then names the backup
-    of the volume whose id is in `group`."""
+    """When a whole consistency group is restored: the id of the backup to restore for this volume. The field `snapshot`
+    is then the same for all volumes of the group: it names the backup of one of them, the volume whose id is in the
+    field `group`."""
     series: str = ""
-    """The backup series that the restored backup belongs to, once it has been fetched. The volume's next backups
-    continue that series."""
+    """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
+    downloaded. The volume's next backups are added to that series."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -589,12 +604,13 @@ class VolumeBackups(Message):
     reason: Reason | None = None
     """Why the last backup failed."""
     series: str = ""
-    """The id that tags the backups of this volume's data, as opposed to those of an earlier volume with the same name.
-    `keep` prunes only this series, so a volume that starts empty cannot remove its predecessor's backups. "" until the
-    first backup or restore."""
+    """The id of the volume's backup series: a tag that tells its backups from those of an earlier, removed volume with
+    the same name. The retention rules (`BackupSpec.keep`) prune only this series, so the backups of a new, empty volume
+    cannot displace those of the earlier volume. "" until the first backup or restore."""
     provisional_until: float = 0.0
-    """Until this Unix time, a new volume's scheduled backups do not count as `latest` if an earlier volume of that name
-    has backups, because the user may be about to restore one of those."""
+    """The Unix time until which a new volume's scheduled backups are marked as provisional. A restore of `latest` skips
+    provisional backups if an earlier volume of the same name has backups, because the user probably wants one of
+    those."""
     freeze: float = 0.0
     """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
 
@@ -606,8 +622,8 @@ class RemovedNode(Message):
     id: str
     hostname: str = ""
     down_since: float = 0.0
-    """The time after which no manager has answered the node. The node may keep running its tasks for a while longer,
-    until it stops them itself (fencing)."""
+    """The Unix time at which the node went down or, if it was still up, was removed. The managers have not answered the
+    node since then, but it may keep running its tasks for a while, until it stops them itself (fencing)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -616,34 +632,36 @@ class Volume(Message):
     meta: Meta = field(default_factory=Meta)
     spec: VolumeSpec = field(default_factory=VolumeSpec)
     node_id: str = ""
-    """The volume's home: the node that has its data. "" for a volume that was never written to, or that is separate on
-    each node. The scheduler sets it when the first task is placed; afterwards only users change it."""
+    """The id of the volume's home node, which holds its data. "" for a volume that was never written to, or that is
+    separate on each node. The scheduler sets it when the first task is placed. Afterwards it changes when the volume
+    moves or fails over, or when a user sets it."""
     scattered: bool = False
     """Whether several nodes have, or will have, their own independent data for this volume, so that it has no home
     node."""
     anywhere: bool = False
-    """Whether a user has allowed the volume to start empty on any node, regardless of existing copies."""
+    """Whether a user has cleared the volume's home node, so that its next task may start on any node, with an empty
+    volume if need be, even though another node still has data for it."""
     move: VolumeMove | None = None
-    """The move in progress, while the volume is moving to another home node. Its data stays on `node_id` until that
-    field changes."""
+    """The move to another home node that is in progress, if any. The volume's data remains on the current home node
+    until the move changes `node_id`."""
     trouble: str = ""
     """Why the volume's last move or restore failed, as text (see `move_reason`)."""
     copies: tuple[VolumeCopy, ...] = ()
     copy_trouble: str = ""
     """Why the volume has fewer or older replicas than it should, as text (see `copy_reason`)."""
     started_from: float = 0.0
-    """If the volume has failed over after losing its home node: the point in time of the replica that it continued
-    from."""
+    """After a failover: the Unix time at which the replica that became the volume's data was taken."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
     stranded: bool = False
     """Whether the volume failed to move off its home node while that node was being drained. The move is not retried
-    until the node has been active again."""
+    until the node has been set to `active` again."""
     move_reason: Reason | None = None
     """Why the volume's last move or restore failed."""
     copy_reason: Reason | None = None
     """Why there are fewer or older copies than the spec asks for."""
     removed_home: RemovedNode | None = None
-    """Set when the home node is removed from the cluster; outdated once `node_id` is another node."""
+    """Details of the volume's home node, set when that node is removed from the cluster. They apply only while
+    `node_id` is still that node's id."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"
@@ -673,9 +691,10 @@ class Config(Message):
 
 
 RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]
-"""What created a stack revision: `stack deploy`, the web UI, a followed git repository, an automatic image update, a
-rollback, changes to single services (which is how Docker's client deploys), or a manager that found the stack running
-without any revision."""
+"""What created a stack revision. `deploy`: `stack deploy`. `web`: the web UI. `git`: a deploy from the stack's git
+repository. `image`: an automatic image update. `rollback`: a rollback. `service`: changes to single services, which is
+how Docker's client deploys a stack. `existing`: a manager found the stack running without any revision, and recorded
+its state."""
 RevisionState = Literal["pre_deploy", "deploying", "succeeded", "failed", "superseded"]
 """The state of a stack revision. It is `superseded` if the next revision began before this one had succeeded or
 failed."""
@@ -708,7 +727,8 @@ class StackRevision(Message):
     reason: Reason | None = None
     """Why the revision failed."""
     output: str = ""
-    """The last log lines of the revision's `pre_deploy` commands, and of the task that made it fail."""
+    """The last log lines of the revision's `pre_deploy` commands and, if the revision failed, of the task that caused
+    the failure."""
     rolled_back_by: int = 0
     """For a failed atomic revision: the number of the revision that rolls it back."""
     rollback_refusal: Reason | None = None
@@ -726,13 +746,15 @@ class StackRevision(Message):
     job: str = ""
     """The id of the job that is running the first pending `pre_deploy` command."""
     started_early: tuple[str, ...] = ()
-    """The ids of the new services that were created early, because a `pre_deploy` command depends on them."""
+    """The ids of the new services that were created before the rest of the revision was applied, because a `pre_deploy`
+    command depends on them."""
     images: tuple[str, ...] = ()
-    """The images that the revision needs. They are not pruned, so that it can be restored."""
+    """The images that the revision uses. Pruning keeps them, so that the stack can be rolled back to this revision."""
     files: tuple[str, ...] = ()
-    """The ids of the secrets and configs that the revision needs. They are not pruned, so that it can be restored."""
+    """The ids of the secrets and configs that the revision uses. Pruning keeps them, so that the stack can be rolled
+    back to this revision."""
     reported: bool = False
-    """Whether a notification about the revision's outcome has been queued, or none is needed."""
+    """Whether the revision needs no further notification: one about its outcome has been queued, or none is needed."""
     has_sources: bool = False
     """Whether the revision's content includes the Compose files that it was deployed from."""
     content: bytes = b""
@@ -756,7 +778,7 @@ class GitSettings(Message):
     follow: bool = False
     """Whether each new commit is deployed."""
     poll: float = 60.0
-    """Seconds between checks for a new commit; 0 leaves that to the webhook."""
+    """Seconds between checks for a new commit. 0 disables polling, so that only the webhook triggers a check."""
     prune: bool = False
     privileged: bool = False
     """Whether the stack's services may have access to their nodes, such as bind mounts. Only administrators can allow
@@ -765,7 +787,8 @@ class GitSettings(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrokenCommit(Message):
-    """A git commit that made no revision: its Compose file was invalid, a build failed or the deploy was refused."""
+    """A git commit that could not be deployed and so created no stack revision: its Compose file was invalid, a build
+    failed or the deploy was refused."""
 
     commit: str = ""
     subject: str = ""
@@ -799,7 +822,7 @@ class GitSource(Message):
     preparing: str = ""
     """The commit whose deploy is being prepared."""
     commit: str = ""
-    """The last commit that was deployed, or that could not be deployed."""
+    """The last commit that the managers tried to deploy, whether or not they succeeded."""
     revision: int = 0
     """The number of the stack revision that `commit` created; 0 if it could not be deployed."""
     failure: str = ""
@@ -807,8 +830,8 @@ class GitSource(Message):
     warnings: tuple[str, ...] = ()
     """The warnings about the files of `commit`."""
     trouble: str = ""
-    """Why the last check of the repository failed for a reason other than a broken commit, such as a network error. The
-    next check tries again."""
+    """Why the last check of the repository failed, such as a network error. The next check tries again. Errors in a
+    commit's own files go into `failure` instead."""
     broken: tuple[BrokenCommit, ...] = ()
     """The most recent commits that could not be deployed, oldest first. The stack's history lists them."""
 
@@ -854,7 +877,7 @@ class Channel(Message):
     """The kind of destination, as Apprise names it."""
     topics: tuple[Topic, ...] = ()
     stacks: tuple[str, ...] = ()
-    """If `topics` or `stacks` is not empty, the channel gets only messages about those."""
+    """The stacks to send notifications about; () means all. The field `topics` filters by topic in the same way."""
     outbox: tuple[Notice, ...] = ()
     """The undelivered messages, oldest first."""
     delivered_at: float = 0.0
@@ -895,10 +918,11 @@ class Revoked(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RootRotation(Message):
-    """The CA that is replacing the current root.
+    """The new root CA during a CA rotation.
 
-    Both are trusted until every node trusts the new one and has a certificate from it. Certificates that it signs
-    include `cross_signed`, so that nodes that trust only the current root accept them."""
+    The old and the new root are both trusted until every node trusts the new root and has a certificate from it.
+    Certificates from the new root include `cross_signed` in their chain, so that nodes that still trust only the old
+    root accept them."""
 
     cert: str
     """The new root's certificate, in PEM."""
@@ -950,10 +974,10 @@ class SignedIn(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class User(Message):
-    """A named user.
+    """A registered user of the cluster.
 
-    Users are stored in the cluster record, which all managers watch, and which managers of versions without users pass
-    on unchanged."""
+    Users are stored inside the `Cluster` record for two reasons: all managers watch that record, and managers of older
+    versions, which do not know about users, preserve its unknown fields."""
 
     id: str
     """The id that the user's certificates and sessions refer to. Changing it revokes all of them."""
@@ -979,7 +1003,8 @@ class Cluster(Message):
     spec: ClusterSpec = field(default_factory=ClusterSpec)
     root_ca: RootCA = field(default_factory=RootCA)
     schema_version: int = 1
-    """See SCHEMA_VERSION. The default must stay 1, because state of that schema does not record its version."""
+    """The schema version of the stored state (see SCHEMA_VERSION). The default must stay 1, because state that was
+    written with schema 1 does not contain this field."""
     unlock_key: bytes = b""
     """The key that locks the managers' keys on disk while autolock is enabled; encrypted at rest."""
     users: tuple[User, ...] = ()
@@ -1091,11 +1116,11 @@ class ContainerStats(Message):
     memory_cache: int = 0
     memory_rss: int = 0
     probes: int = 0
-    """Number of health checks that the agent has run since it took over the container."""
+    """The number of health checks that the current agent process has run for the container."""
     failed_probes: int = 0
 
 
-# ------------------------------------------------------------------------------ what an agent is told
+# ------------------------------------------------------------------------------ data sent to agents
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1122,8 +1147,8 @@ class Member(Message):
     lost: bool = False
     """Whether the task's node is down, in which case connections to the task are reset."""
     stack: str = ""
-    """The stack that the task's DNS names belong to. For a standalone container, this is its Compose project. A
-    service's names have their own stack (`ServiceEntry.stack`)."""
+    """The stack within which the task's own DNS names (`names`) take precedence. For a standalone container, this is
+    its Compose project. `ServiceEntry.stack` does the same for a service's DNS names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1161,8 +1186,8 @@ class NetworkTable(Message):
     members: tuple[Member, ...] = ()
     services: tuple[ServiceEntry, ...] = ()
     node_addrs: tuple[str, ...] = ()
-    """Ingress network only: the VXLAN endpoints of all nodes, since any node may forward a connection to a task
-    here."""
+    """Ingress network only: the VXLAN endpoints of all nodes, because any node may forward a connection to a task on
+    the receiving node."""
     tunnel_ends: tuple[TunnelEnd, ...] = ()
     """Encrypted networks only: the tunnel endpoints of its nodes that have WireGuard, sorted by address."""
 
@@ -1238,12 +1263,13 @@ class ProxyTarget(Message):
     address: str
     """The task's address on the ingress network."""
     port: int
-    """The container's port for routes without a `port`."""
+    """The container port to send requests to, for routes that do not specify their own `port`."""
     weight: int = 100
     """The task's share of the service's requests relative to the other targets, from 0 to 256."""
     route_ports: tuple[int, ...] = ()
-    """Replaces the `port` of each of the service's routes, in their order. It is set for the old tasks of an update
-    that changes a port."""
+    """If not empty, the container ports to use for this task instead of the routes' own: one for each of the service's
+    routes, in the same order. It is set for the old tasks during an update that changes a route's port, because they
+    still listen on the old port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1258,8 +1284,8 @@ class ProxyService(Message):
     secrets: tuple[Secret, ...] = ()
     """The secrets that the routes name in `basic_auth`."""
     rolled_back: bool = False
-    """Whether a rollback restored the service's routes. Another service may have claimed one of their addresses in the
-    meantime."""
+    """Whether the service's routes were restored by a rollback. Another service may have claimed the same host and path
+    in the meantime, and the proxy then gives that service precedence."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1356,7 +1382,8 @@ class Assignments(Message):
     ingress: tuple[IngressPort, ...] | None = None
     """The complete table of ingress ports, or None if only `ingress_changes` applies."""
     network_changes: tuple[NetworkChange, ...] = ()
-    """Changes to tables that the node already has, none of which is in `networks`."""
+    """Incremental changes to network tables that the node already has. A network appears either here or, with its whole
+    table, in `networks`."""
     ingress_changes: tuple[IngressChange, ...] = ()
     """Changes to the node's table of ingress ports."""
     removed_tasks: tuple[str, ...] = ()
@@ -1365,12 +1392,14 @@ class Assignments(Message):
     removed_networks: tuple[str, ...] = ()
     removed_volumes: tuple[str, ...] = ()
     acknowledge: int = 0
-    """If not 0, the node must confirm that it has applied these tables by sending this number in
-    `UpdateStatusRequest.applied`."""
+    """If not 0, a number that the node must send back in `UpdateStatusRequest.applied` once it has applied the network
+    tables in this message."""
     released: tuple[str, ...] = ()
-    """The node's tasks that were told to stop and to which no other node sends traffic any more."""
+    """The ids of the node's stopping tasks that no other node sends traffic to any more, so that the agent need not
+    delay their shutdown any longer."""
     proxy: ProxyTable | None = None
-    """None if the proxy has nothing to serve or, in a delta, if nothing has changed."""
+    """The routes and certificates for the node's reverse proxy. None if the proxy has nothing to serve or, in a delta,
+    if nothing has changed."""
     successors: tuple[Task, ...] = ()
     """The replacement tasks for which the node runs a preflight check (see `Task.preflight_for`). They are not assigned
     to the node."""

@@ -1,8 +1,8 @@
 """The desired state: the specs of services, networks, volumes, secrets, configs, nodes and the cluster.
 
-Specs are frozen values, the second of three representations (pydantic for what users write, these for the domain, and
-protobuf on the wire and in the store). Field names follow the Engine API's, in Python's spelling.
-`proto/pyswarm/v1/objects.proto` mirrors each class field by field, and a test keeps the two equal.
+A spec has three representations: pydantic models for what users write, the frozen dataclasses in this module for
+pyswarm's own logic, and protobuf messages on the wire and in the store. Field names are the Engine API's, in
+snake_case. `proto/pyswarm/v1/objects.proto` mirrors each class field by field, and a test keeps the two equal.
 
 Units, everywhere: durations and times are float seconds, memory and disk are bytes, and CPU is in billionths of a core
 (`nano_cpus`). Mappings are never mutated after construction. `None` means unset, so that each default is applied in one
@@ -80,8 +80,8 @@ class Mount(Message):
     bind_create_host_path: bool = True
     bind_non_recursive: bool = False
     bind_read_only: str = ""
-    """How far a read-only bind applies: `whole` (including submounts, or the task fails), `top` (submounts are
-    unchanged), or "" to include submounts if the node supports it."""
+    """How a read-only bind mount treats the mounts below its source. `whole`: they are read-only too, and the task
+    fails if the node cannot do that. `top`: they are left unchanged. "": they are read-only if the node supports it."""
     volume_no_copy: bool = False
     volume_subpath: str = ""
     """The directory or file within the volume or image to mount, instead of all of it."""
@@ -231,7 +231,8 @@ class ContainerSpec(Message):
     """Start the process only once a client has attached to its streams (`ExecStart.attach`), so that no output is
     missed. The task fails if no client attaches within a minute."""
     stdin_once: bool | None = None
-    """Close the process's stdin when an attached client leaves. None does so only for the `attach_first` client."""
+    """Whether to close the process's stdin when an attached client disconnects. With None, it is closed only if
+    `attach_first` is set."""
     console_size: tuple[int, ...] = ()
     """The terminal's initial rows and columns; 24 and 80 unless both are set."""
 
@@ -280,7 +281,8 @@ class ResourceRequirements(Message):
     blkio_read_iops: tuple[BlkioDevice, ...] = ()
     blkio_write_iops: tuple[BlkioDevice, ...] = ()
     memory_low: int = 0
-    """Compose's mem_reservation when used as a kernel hint, in bytes."""
+    """Compose's `mem_reservation` in bytes: a soft memory limit that is passed to the kernel (`memory.low` in cgroup
+    v2)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -358,12 +360,13 @@ class TaskSpec(Message):
     registry_auth: str = ""
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
     built_image: str = ""
-    """The image name, without its digest, if a deploy built the image and so no registry can have it. Set by the
-    managers."""
+    """If a deploy built the task's image, so that no registry can have it: the image's name without its digest.
+    Otherwise "". Set by the managers."""
 
     @property
     def pull_policy(self) -> str:
-        """Return the container's pull policy, or `build` for a built image, which only other nodes can provide."""
+        """Return the container's pull policy. For an image that a deploy built, return `build` instead (unless the
+        policy is `never`), because such an image can only be fetched from other nodes."""
         name, _, digest = self.container.image.partition("@")
         built = digest and name == self.built_image and self.container.pull_policy != "never"
         return "build" if built else self.container.pull_policy
@@ -381,7 +384,8 @@ def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
 
 
 def attached(task: TaskSpec, wishes: Sequence[NetworkAttachmentSpec]) -> TaskSpec:
-    """Return the task attached to these networks. This is the inverse of `attachments`."""
+    """Return a copy of the task spec that is attached to the networks in `wishes`. `host` and `none` become the
+    container's `network_mode`. This is the inverse of `attachments`."""
     own = next((attachment.target for attachment in wishes if attachment.target in OWN_NETWORKS), "")
     container = task.container
     if own or container.network_mode in OWN_NETWORKS:
@@ -484,7 +488,8 @@ class Autoscale(Message):
     target: float | None = None
     """The target value of `metric` per task."""
     cooldown: float = 300.0
-    """A scale-down uses the highest recommendation of this many past seconds."""
+    """The stabilization window in seconds. The autoscaler scales down only to the highest replica count that it has
+    recommended within this time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -576,8 +581,8 @@ class ServiceSpec(Message):
     """Whether each slot (replica) gets its own named volumes. A slot's task then starts only on the node that has its
     volumes."""
     volumes_move_after: float | None = None
-    """Seconds that a slot waits for the node with its volumes before it starts elsewhere with empty ones. None waits
-    forever."""
+    """With `volumes_per_slot`: the seconds that a slot (replica) waits for the node that has its volumes, before it
+    starts on another node with empty volumes. None waits forever."""
     rebalance: str = ""
     """Whether running tasks are moved to even out the nodes: "off", "gentle", or "" for the cluster's default."""
     stopped: bool = False
@@ -589,10 +594,12 @@ class ServiceSpec(Message):
     """Seconds between checks of whether the image's tag points to a new image; None disables automatic updates. It
     applies only to services in a stack."""
     asked: str = ""
-    """JSON with the parts of a Docker client's request that the other fields do not capture."""
+    """For a service that a Docker client created: the parts of the client's request that no other field captures, as
+    JSON."""
     standalone: Literal["", "keep", "remove"] = ""
-    """Marks the service as the record of a standalone container (`docker run`). It can be renamed, and Docker's clients
-    do not see it as a service. With `remove`, it is deleted when its task exits."""
+    """If not "", this service represents a standalone container (`docker run`). Such a service can be renamed, and
+    Docker's clients do not list it as a service. With `remove`, it is deleted when its task exits; with `keep`, it
+    remains."""
     domains: tuple[Route, ...] = ()
     canary: Canary | None = None
 
@@ -603,8 +610,9 @@ def domain_secrets(spec: ServiceSpec) -> list[str]:
 
 
 def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> ServiceSpec:
-    """Apply the default order of a service with domains to its `update` and `rollback` settings: new tasks start first,
-    so that some task can always answer requests. A service that writes to a volume or bind mount is left unchanged."""
+    """Return the spec with the order `start-first`, which is the default for a service with domains, so that some task
+    can always answer requests. The flags `update` and `rollback` select which of the two configurations get that order.
+    A service without domains, or with a writable volume or bind mount, is returned unchanged."""
     writes = any(mount.type != "tmpfs" and not mount.read_only for mount in spec.task.container.mounts)
     if not spec.domains or writes:
         return spec
@@ -622,7 +630,7 @@ def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **changes)))
 
 
-# ---------------------------------------------------------------------------------------------- other nouns
+# ---------------------------------------------------------------------------------------------- other specs
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -695,15 +703,16 @@ class VolumeSpec(Message):
     """Whether each node that runs a task with this volume has its own separate volume. None follows the rules of
     `manager.scheduler.volume_affinity`."""
     copies: int = 0
-    """The number of nodes that should have the volume's data: its home node and, above 1, other nodes with a recent
-    replica."""
+    """The number of nodes that should have the volume's data, including its home node. With 2 or more, the other nodes
+    keep a recent replica."""
     every: float = 0.0
     """Seconds between replications; 0 means COPY_EVERY."""
     before: tuple[str, ...] = ()
     """Command that makes the data consistent before each replication and backup. It runs in a container that mounts the
     volume."""
     after: tuple[str, ...] = ()
-    """Command that runs in the same container afterwards."""
+    """Command that runs after the snapshot for each replication and backup, in the same container as the command
+    `before`."""
     failover: float | None = None
     """Seconds that the volume's home node must be unreachable before its services start from the newest replica. None
     means manual failover only."""
@@ -810,9 +819,11 @@ class ClusterSpec(Message):
     ingress_node_selector: tuple[str, ...] = ()
     """Placement constraints that select the nodes which serve ingress ports; () selects all."""
     external_cas: tuple[ExternalCA, ...] = ()
-    """External CAs, asked in this order to sign when the cluster does not have the root's key."""
+    """The external CAs that sign certificates when the cluster does not have the root CA's private key. They are tried
+    in this order."""
     ui_addr: str = ""
-    """host:port at which every manager with this address serves the web UI; "" disables it."""
+    """The IP:PORT on which the managers serve the web UI; "" disables it. With a specific IP address instead of
+    0.0.0.0, only a manager that has this address serves it."""
     ui_cert: str = ""
     """The web UI's certificate chain in PEM; "" uses the node's own certificate."""
     ui_key: bytes = b""

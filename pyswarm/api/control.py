@@ -156,7 +156,8 @@ class UpdateRequest(Message):
     back_up: bool = False
     """For volumes: make a backup now, as configured in the spec."""
     snapshot: str = ""
-    """For volumes: restore this backup (or `latest`) on `node`, or on the home node if that is ""."""
+    """For volumes: restore the backup with this id (or `latest`). It is restored on the node in the field `node` or, if
+    that field is "", on the volume's home node."""
     only: bool = False
     """For a volume restore: restore only this volume, not the others of its consistency group."""
     force: bool = False
@@ -164,8 +165,8 @@ class UpdateRequest(Message):
     resolve_image: str = "always"
     """For services: when to pin the image to its digest (always, changed or never)."""
     previous_login: bool = False
-    """For services: if the new spec has no registry credentials, use those of the service's previous spec instead of
-    its current spec."""
+    """For services: where to take the registry credentials from if the request's spec has none. If set, they come from
+    the service's `previous_spec`; otherwise from its current spec."""
     promote: bool = False
     """For services: end the canary phase and continue the update. `spec` is ignored."""
 
@@ -258,8 +259,8 @@ class DeployResponse(Message):
     warnings: tuple[str, ...] = ()
     revision: int = 0
     stack_revision: StackRevision | None = None
-    """The entry in the stack's history that this request created, or the existing entry if it changed nothing. A dry
-    run of a deploy has none."""
+    """The entry that this request added to the stack's history or, if the request changed nothing, the existing entry.
+    None for a dry run of a deploy."""
     keeps_revisions: bool = False
     """Whether the manager keeps a history of stack revisions. It is false for managers before 0.3.0, which ignore
     `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
@@ -276,7 +277,8 @@ class EventsRequest(Message):
     """The filters to apply. Their keys are `type` (service, node, ...) and the keys that `ListRequest.filters`
     supports."""
     after: int = 0
-    """Also send the retained events after this revision; 0 sends only new events."""
+    """Also send the past events after this store revision, as far as the manager still has them; 0 sends only new
+    events."""
     snapshot: bool = False
     """Start by sending an `exists` event for every matching object, followed by one `synced` event."""
     brief: bool = False

@@ -92,8 +92,8 @@ class UpdateStatusRequest(Message):
     updates: tuple[TaskStatusUpdate, ...] = ()
     stats: tuple[ContainerStats, ...] = ()
     applied: int = 0
-    """Confirms that the node has applied its network tables, up to the update that carried this
-    `Assignments.acknowledge` number."""
+    """The `Assignments.acknowledge` number of the last assignments message whose network tables the node has applied.
+    It also confirms all earlier messages."""
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
     machine: MachineStats | None = None
@@ -107,8 +107,8 @@ class ListenRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand(Message):
-    """A manager's request that this node's agent open a stream for logs, exec or a command. The agent responds by
-    calling `Answer` with the request's id."""
+    """A manager's request to an agent to open a stream for logs, exec or a node command. The agent opens the stream by
+    calling the gRPC method `Answer` with this request's id."""
 
     id: str
     logs: LogsRequest | None = None
@@ -145,8 +145,8 @@ class FetchImageRequest(Message):
     have: tuple[str, ...] = ()
     """Digests of uncompressed layers that the node already has; `DIGEST@SIZE` if it has only the first bytes."""
     token: str = ""
-    """If set, the requesting node accepts the image over a direct connection from another node that presents this
-    token."""
+    """If set, the requesting node also accepts the image directly from another node, over a connection on which the
+    sending node presents this token."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,13 +8,13 @@ from pyswarm.objects import Reason, RouteTraffic
 from pyswarm.transport.message import Message, dataclass
 
 DomainState = Literal["ready", "pending", "idle", "warning", "failed"]
-"""`pending`: its certificate or a proxy is being set up. `idle`: its service has no healthy task. `warning`: it is
-served, but something needs attention. `failed`: it cannot be served."""
+"""The state of a domain. `ready`: it is served. `pending`: its certificate or a proxy is being set up. `idle`: its
+service has no healthy task. `warning`: it is served, but something needs attention. `failed`: it cannot be served."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Domain(Message):
-    """The status of one route."""
+    """The status of one domain route: a host name and path at which the reverse proxy serves a service."""
 
     host: str
     path: str = "/"
@@ -22,26 +22,26 @@ class Domain(Message):
     service: str = ""
     stack: str = ""
     tls: Literal["acme", "cluster", "secret", "off"] = "off"
-    """The configured source of its certificate."""
+    """The configured source of the domain's TLS certificate."""
     state: DomainState = "pending"
     reasons: tuple[Reason, ...] = ()
-    """Why it is not ready, the most important first."""
+    """Why the domain is not ready, the most important reason first."""
     tasks: int = 0
-    """Number of healthy tasks behind it."""
+    """The number of healthy tasks that serve the domain."""
     issuer: str = ""
     not_before: float = 0.0
     not_after: float = 0.0
-    """When its certificate expires; 0 if it has none."""
+    """When the domain's certificate expires; 0 if it has no certificate."""
     renew_at: float = 0.0
     """When the next attempt to get a certificate starts; 0 if none is planned."""
     attempt_failed: bool = False
     """Whether the last attempt to get a certificate failed."""
     requests: int = 0
-    """Requests on all nodes since their agents started."""
+    """The number of requests to the domain, summed over all nodes, since each node's agent started."""
     errors: int = 0
     """How many of `requests` got a 5xx status."""
     latency: float = 0.0
-    """Mean seconds until the response headers of recent requests."""
+    """The mean time in seconds until the response headers arrived, over recent requests."""
     traffic: tuple[RouteTraffic, ...] = ()
     """Requests, errors and latency for each node that serves the route."""
 

@@ -33,7 +33,8 @@ class ConnectGitRequest(Message):
 class ChangeGitRequest(Message):
     stack: str
     action: Literal["pause", "resume", "deploy", "disconnect"] = "pause"
-    """`deploy` deploys the ref's commit now, even if it was deployed or found broken before."""
+    """The change to make to the stack's git connection. `deploy` immediately deploys the commit that the configured
+    branch or tag points to, even if that commit was already deployed or has failed before."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,9 +58,9 @@ class GitWebhookRequest(Message):
     stack: str
     body: bytes = b""
     signature: str = ""
-    """`sha256=` and the HMAC of the body in hexadecimal."""
+    """The webhook's signature: `sha256=` followed by the HMAC of the body in hexadecimal."""
     token: str = ""
-    """The key itself, which GitLab sends instead of a signature."""
+    """The webhook's secret key in plain text, which GitLab sends instead of a signature."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,7 +79,7 @@ class GitJob(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GitJobResult(Message):
     outcome: Literal["deployed", "broken", "interrupted"] = "interrupted"
-    """`broken`: the commit is at fault and is not retried. `interrupted`: the cluster is at fault, and the job is
-    retried."""
+    """How the deploy of the commit ended. `broken`: it failed because of the commit, and is not retried. `interrupted`:
+    it failed because of a problem in the cluster, and is retried."""
     error: str = ""
     warnings: tuple[str, ...] = ()

@@ -95,9 +95,12 @@ from pyswarm.objects import (
 )
 
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
-"""Who may call a gRPC method. `anyone`: no certificate is needed (the join listener). `worker`: any node of the
-cluster, acting only for itself. `manager`: a manager node. `admin`: a member of the local socket's group, or a
-context's client certificate. `user`: a registered user, whose permissions `manager.control.auth.rbac` defines."""
+"""Who may call a gRPC method.
+
+`anyone`: any caller, even without a certificate, as on the port through which new nodes join. `worker`: any node of the
+cluster, acting only for itself. `manager`: a manager node. `admin`: a member of the Unix group that owns the local
+socket, or a remote client with a context's certificate. `user`: a registered user, whose permissions
+`manager.control.auth.rbac` defines."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -34,7 +34,8 @@ class NodeRequest(Message, Generic[Answer]):
     """Whether an agent must refuse unknown arguments instead of ignoring them."""
 
     def command(self, node: str = "", *, eof: bool = True) -> NodeCommand:
-        """Return the message that carries this command to a node. If `eof` is false, data follows."""
+        """Return the message that carries this command to a node. Pass `eof=False` if further messages with input data
+        will follow."""
         return NodeCommand(node=node, verb=self.verb, args=self.arguments(), eof=eof)
 
     def arguments(self) -> str:
@@ -49,7 +50,8 @@ def _default(argument: Field[Any]) -> object:
 
 
 def read(request: type[Ask], arguments: str) -> Ask:
-    """Parse the JSON produced by `arguments`. Raises Invalid."""
+    """Parse a command of the class `request` from its JSON arguments, as `NodeRequest.arguments` produces them. Raises
+    Invalid."""
     try:
         found = json.loads(arguments or "{}")
     except ValueError as error:
@@ -177,7 +179,8 @@ class PruneImages(NodeRequest[Pruned]):
     keep: tuple[str, ...] = ()
     """References of images to keep."""
     steps: str = ""
-    """Prune only the intermediate images of builds: either the `old` ones or `all`. Agents of 0.1.0 ignore this."""
+    """If not "", prune only the intermediate images of builds. The value is `old` for only the old ones, or `all`.
+    Agents of 0.1.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -214,7 +217,8 @@ class Identified(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnsureImage(NodeRequest[Identified]):
-    """Make the image available as for a task, fetching it from another node or its registry."""
+    """Make the image available on the node in the same way as before a task starts, fetching it from another node or
+    from its registry."""
 
     verb = "image.ensure"
     reference: str
@@ -313,19 +317,21 @@ class BuildImage(NodeRequest[Identified]):
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
     """Resource limits of the build steps' containers, under buildah's option names."""
     mark_errors: bool = False
-    """Prefix the build steps' standard error output with the marker `RED`, so that the client can tell it from standard
-    output."""
+    """Prefix the build steps' standard error output with the ANSI escape sequence for red (`RED`), so that the client
+    can tell it from standard output."""
     mirror: str = ""
-    """The name of a cached copy of the build context on the node. With the context "-", the client then updates that
-    copy through the protocol in `pyswarm.images.context_listing`, instead of sending an archive. Nodes before 0.3.0
-    refuse this argument."""
+    """The name of a cached copy of the build context on the node. If this is set and `context` is "-", the client does
+    not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`.
+    Nodes before 0.3.0 refuse this argument."""
     stack: str = ""
-    """For a deploy from git: the stack whose commit is built. The leader sends such a build to a sandbox."""
+    """For a deploy from git: the stack whose commit is built. The leader runs such a build in a sandbox (see
+    `BuildInSandbox`), unless the repository was connected with `--privileged`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildSubject(NodeRequest[Identified]):
-    """The arguments of a build that the leader reads. It leaves checking the other arguments to the node."""
+    """The subset of a `BuildImage` command's arguments that the leader needs to read. The node that runs the build
+    validates the other arguments."""
 
     verb = BuildImage.verb
     tags: tuple[str, ...] = ()
@@ -339,14 +345,16 @@ class BuildInSandbox(BuildImage):
 
     verb = "image.build_in_sandbox"
     owner: str
-    """The name of the sandbox, and so of its build cache: the user's id, or an id derived from a repository's stack."""
+    """The name of the sandbox, which also selects its build cache. It is the user's id or, for a deploy from git, an id
+    derived from the stack."""
     local_bases: bool = False
     """Whether the build may use the node's images as base images."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyImage(NodeRequest[Nothing]):
-    """Stream an image's files in chunks, each with its file's name."""
+    """Stream the files that make up a stored image to the caller, in chunks. Each chunk carries the name of its
+    file."""
 
     verb = "image.save"
     reference: str
@@ -356,19 +364,19 @@ class CopyImage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendImage(NodeRequest[Nothing]):
-    """Send an image directly to another node, and report the start with one progress line. If that node cannot be
-    reached, stream the image back as `CopyImage` does. Since 0.3.0."""
+    """Send an image directly to another node, and reply with one progress line when the transfer starts. If that node
+    cannot be reached, stream the image to the caller instead, as `CopyImage` does. Since 0.3.0."""
 
     verb = "image.send"
     reference: str
     have: tuple[str, ...] = ()
     to: str = ""
-    """The id of the receiving node. It listens on the address and port in `at`, for a connection that presents
-    `token`."""
+    """The id of the receiving node. That node listens on the address and port in the field `at`, and accepts a
+    connection that presents the value of the field `token`."""
     at: str = ""
     token: str = ""
     arriving: bool = False
-    """Whether this node has just received the image, and may still be unpacking it."""
+    """Whether the sending node has only just received the image itself, and may still be unpacking it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -419,7 +427,8 @@ class ListVolumes(NodeRequest[Sequence[Struct]]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeCopies(NodeRequest[Sequence[Struct]]):
-    """Return `Name`, `Size`, `Writer`, `WrittenAt` and `CopiedAt` for each of the node's volumes."""
+    """Describe the node's local data of each volume: `Name`, `Size`, `Writer` (the task that last wrote to it),
+    `WrittenAt` and, for a replica, `CopiedAt` (when its snapshot was taken)."""
 
     verb = "volume.copies"
     names: tuple[str, ...] = ()
@@ -436,7 +445,8 @@ class MakeVolume(NodeRequest[bool]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveVolume(NodeRequest[Struct]):
-    """Remove a volume. Returns its last state, in the format of `VolumeCopies`."""
+    """Remove a volume. Returns a description of the volume as it was before the removal, in the format of
+    `VolumeCopies`."""
 
     verb = "volume.rm"
     name: str
@@ -479,23 +489,24 @@ class DeleteTrash(NodeRequest[Nothing]):
 
 
 Still = Mapping[str, Sequence[str]]
-"""The hook commands to run `before` and `after` a volume's containers are paused for a snapshot."""
+"""The hook commands for a volume's snapshot. The key `before` has the command to run before the volume's containers are
+paused, and the key `after` has the command to run afterwards."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendVolume(NodeRequest[Nothing]):
-    """Send one incremental transfer (a pass) of a volume. `number` is its id, and it contains the changes since the
-    earlier pass `since`.
+    """Send one incremental transfer (a pass) of a volume. The field `number` is the id of this transfer. It contains
+    the changes since the earlier transfer whose id is in the field `since`.
 
-    The data comes in chunks, each with the name of the part that it belongs to."""
+    The data is streamed in chunks, each labelled with the part of the transfer that it belongs to."""
 
     verb = "volume.send"
     name: str
     number: str
     since: str = ""
     still: Mapping[str, Sequence[str]] | None = None
-    """If set, pause the volume's containers briefly to send a point-in-time copy even though it is in use. The value
-    has the hook commands to run before and after the pause."""
+    """If set, pause the volume's containers briefly, so that a point-in-time copy can be sent while the volume is in
+    use. The value has the hook commands to run before and after the pause."""
     to: str = ""
     """The id of the receiving node."""
     at: str = ""
@@ -504,14 +515,17 @@ class SendVolume(NodeRequest[Nothing]):
     blocks: bool = False
     """Send large files as their changed blocks. Both agents must be 0.3.0 or later."""
     staged: bool = False
-    """Send the snapshot that `SnapshotVolumes` has prepared under this `number`, instead of the live volume."""
+    """Instead of the live volume, send the snapshot that `SnapshotVolumes` has prepared for the same transfer id
+    (`number`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SnapshotVolumes(NodeRequest[Nothing]):
-    """Take a snapshot of several volumes while their containers are paused once, and keep it as the transfer `number`
-    for `SendVolume`. The agent then sends one data message with the seconds of the pause. It keeps the snapshots until
-    the input ends or the connection is lost."""
+    """Take snapshots of several volumes during a single pause of their containers. A later `SendVolume` with the same
+    transfer id (`number`) sends them.
+
+    When the snapshots are ready, the agent replies with one data message: the length of the pause in seconds. It keeps
+    the snapshots until the caller ends this command's input stream or the connection is lost."""
 
     verb = "volume.snapshot"
     number: str
@@ -561,7 +575,7 @@ class DigestVolume(NodeRequest[Digest]):
     verb = "volume.digest"
     name: str
     arriving: bool = False
-    """Compute the digest of the copy that is being received, instead of the volume."""
+    """Compute the digest of the incoming copy, which a transfer is writing, instead of the volume's current data."""
     links: bool = True
     """Include each file's hard link count."""
     of: str = ""
@@ -570,24 +584,26 @@ class DigestVolume(NodeRequest[Digest]):
 
 class Settled(TypedDict):
     kept: str
-    """The name of the volume in which the node preserved the previous contents, or ""."""
+    """The name of a separate volume in which the node preserved the data that was replaced; "" if it preserved none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleVolume(NodeRequest[Settled]):
-    """Replace the volume with the received copy."""
+    """Finish a transfer: replace the volume's data on this node with the copy that the node has received."""
 
     verb = "volume.settle"
     name: str
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     copied: float = 0.0
-    """If set, the volume remains a replica, and this is the Unix time of the snapshot that it holds."""
+    """If not 0, the received copy is only a replica of a volume whose home is another node, and this is the Unix time
+    at which its snapshot was taken."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleVolumes(NodeRequest[Mapping[str, str]]):
-    """Replace several volumes of a consistency group with their received copies, all or none (see `SettleVolume`).
-    Returns, for each volume, the name under which its previous contents were preserved."""
+    """Finish the transfers of several volumes of a consistency group: replace the data of all of them with the received
+    copies, or of none (see `SettleVolume`). Returns, for each volume, the name of the separate volume in which its
+    replaced data was preserved."""
 
     verb = "volume.settle-group"
     labels: Mapping[str, Mapping[str, str]]
@@ -632,11 +648,11 @@ class BackUpVolume(NodeRequest[BackedUp]):
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     series: str = ""
-    """The id of the backup series (the backups of one lineage of data). The retention rules in `keep` apply only to
-    backups of this series."""
+    """The id of the backup series, which tells this volume's backups from those of an earlier volume with the same
+    name. The retention rules in `keep` apply only to backups of this series."""
     provisional: bool = False
-    """Do not let this backup count as `latest` if the repository has backups of the same name from another series, that
-    is, from an earlier volume."""
+    """Mark the backup as provisional: a restore of `latest` skips it if the repository also has backups of an earlier
+    volume with the same name (that is, of another series)."""
 
 
 class GroupBackedUp(TypedDict):
@@ -654,7 +670,7 @@ class BackUpVolumes(NodeRequest[GroupBackedUp]):
 
     verb = "volume.backup-group"
     volumes: tuple[str, ...]
-    """The JSON arguments of one `BackUpVolume` command for each volume."""
+    """One entry per volume: the arguments of a `BackUpVolume` command, as JSON."""
 
 
 class Backup(TypedDict):
@@ -704,8 +720,8 @@ class Restored(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreVolume(NodeRequest[Restored]):
-    """Download a backup as an incoming copy of the volume, as `ReceiveVolume` does for a transfer. `SettleVolume` then
-    swaps it into place."""
+    """Download a backup into a staging copy of the volume, like the one that `ReceiveVolume` writes. A later
+    `SettleVolume` replaces the volume's data with that copy."""
 
     verb = "volume.restore"
     name: str
@@ -718,8 +734,8 @@ class RestoreVolume(NodeRequest[Restored]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeepReplica(NodeRequest[Nothing]):
-    """Treat the node's replica of a volume as its own data. If another copy later replaces it, it is preserved as a
-    volume with the suffix `.kept-DATE`."""
+    """Protect the node's replica of a volume from being deleted. If an incoming copy later replaces the replica, the
+    node preserves the replica's data as a separate volume with the suffix `.kept-DATE`."""
 
     verb = "volume.keep-replica"
     name: str
@@ -727,7 +743,8 @@ class KeepReplica(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscardVolume(NodeRequest[Nothing]):
-    """Discard the partly or fully received copy of a volume that has not been swapped into place."""
+    """Delete the incoming copy of a volume, whether partly or fully received, that `SettleVolume` has not yet made the
+    volume's data."""
 
     verb = "volume.discard"
     name: str
@@ -742,7 +759,7 @@ class CallDocker(NodeRequest[Nothing]):
 
     verb = "docker.call"
     socket: str
-    """The path of the daemon's Unix socket, as in the other commands for Docker."""
+    """The path of the Docker daemon's Unix socket. The `socket` field of the other Docker commands means the same."""
     method: str
     path: str
     body: str = ""
@@ -771,7 +788,8 @@ class ReadDockerSecret(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DockerVolumeRequest(NodeRequest[Answer]):
-    """Base class of the commands for a volume and its counterpart in Docker."""
+    """Base class of the commands that work on a pyswarm volume (`name`) and the corresponding volume of the machine's
+    Docker daemon (`docker_name`)."""
 
     socket: str
     name: str
@@ -787,8 +805,8 @@ class ImportDockerVolume(DockerVolumeRequest[Nothing]):
     number: str
     since: str = ""
     final: bool = False
-    """Whether this is the last transfer. No container may write to Docker's volume then, and the copy is compared with
-    it."""
+    """Whether this is the last transfer. If so, no container may be writing to Docker's volume, and the finished copy
+    is verified against that volume."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -800,8 +818,9 @@ class CompareDockerVolume(DockerVolumeRequest[bool]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExportDockerVolume(DockerVolumeRequest[int]):
-    """Copy the volume, in one incremental transfer, into a temporary Docker volume named `spare`, which is created.
-    Returns the inode of that volume's directory."""
+    """Copy a pyswarm volume into a temporary Docker volume, in one incremental transfer. The field `spare` has the name
+    of the temporary volume, which this command creates. Returns the inode number of its directory, for
+    `SwapDockerVolume`."""
 
     verb = "docker.volume-export"
     spare: str
@@ -812,8 +831,12 @@ class ExportDockerVolume(DockerVolumeRequest[int]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SwapDockerVolume(NodeRequest[Nothing]):
-    """Exchange the contents of a Docker volume with those of its temporary copy, `spare`. Does nothing if the volume's
-    directory already has the given inode, so that a repeated command is harmless."""
+    """Exchange the directory of the Docker volume `docker_name` with that of the temporary volume which
+    `ExportDockerVolume` has filled. The fields `spare` and `inode` have the temporary volume's name and the inode
+    number of its directory.
+
+    Does nothing if the Docker volume's directory already has that inode number, so that a repeated command is
+    harmless."""
 
     verb = "docker.volume-swap"
     socket: str
@@ -870,15 +893,15 @@ class Passed(TypedDict):
     delay: float
     """Round-trip time in seconds; negative if there was no reply."""
     large: bool
-    """Whether packets of the link's full MTU also came back."""
+    """Whether test packets as large as the link's MTU also got a reply."""
     mtu: NotRequired[int]
     """The largest MTU that was tried and worked on the path. Nodes of 0.2.0 do not measure it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Probe(NodeRequest[Mapping[str, Passed]]):
-    """Test whether VXLAN packets reach the peers, which run the same probe concurrently. Returns results by peer
-    number."""
+    """Test whether VXLAN packets reach the other nodes in `peers`, which run the same test at the same time. Returns
+    the result for each peer, keyed by the peer's `number`."""
 
     verb = "node.probe"
     number: int
@@ -1063,8 +1086,8 @@ class Sizes(NodeRequest[dict[str, int]]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Top(FilesRequest[Any]):  # Any: rows or a struct
-    """List the container's processes. Returns a `ps -ef` row for each or, with `args`, the `titles` and `rows` of the
-    node's `ps ARGS`."""
+    """List the container's processes. Without `args`, returns one row per process, as in `ps -ef`. With `args`, runs
+    the node's `ps` with these arguments and returns an object with `titles` and `rows`."""
 
     verb = "task.top"
     args: str = ""
@@ -1087,8 +1110,8 @@ class ReadFiles(FilesRequest[Nothing]):
     bare: bool = False
     """Exclude the contents of any mounts below the path."""
     socket: str = ""
-    """The name of a socket next to this machine's Engine API socket. If set, the archive is written to that socket
-    instead of being sent through the manager."""
+    """The name of a Unix socket in the same directory as this machine's Engine API socket. If set, the archive is
+    written to that socket instead of being sent through the manager."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1100,7 +1123,8 @@ class WriteFiles(FilesRequest[Nothing]):
     keep: bool = False
     """Keep the owners recorded in the archive."""
     owner: str = ""
-    """A user of the container, as `user[:group]`, who gets the files instead."""
+    """The owner to give the unpacked files instead of the one in the archive: a user of the container, as
+    `user[:group]`."""
     any_kind: bool = False
     """Allow a directory to replace a file, and vice versa."""
     socket: str = ""
@@ -1136,7 +1160,8 @@ class UpdateContainer(FilesRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitNetworks(NodeRequest[Nothing]):
-    """Wait until a standalone container, given by id, is attached to these networks, if it is running."""
+    """Wait until the standalone container with the id in `container` is attached to these networks. Does not wait if
+    the container is not running."""
 
     verb = "container.connected"
     container: str
@@ -1145,7 +1170,8 @@ class AwaitNetworks(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadAccessLog(NodeRequest[int]):
-    """Send the lines of the proxy's access log as data. The result is the offset at which the log ends."""
+    """Stream the lines of the reverse proxy's access log. The command's result is the offset of the end of the log,
+    which can be passed as `follow_from`."""
 
     verb = "proxy.logs"
     routes: tuple[str, ...] = ()

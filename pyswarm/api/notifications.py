@@ -13,7 +13,7 @@ class AddChannelRequest(Message):
     """An Apprise URL, or the http(s) URL of a webhook."""
     topics: tuple[Topic, ...] = ()
     stacks: tuple[str, ...] = ()
-    """See `Channel` for this and `topics`."""
+    """The stacks to send notifications about; () means all. The field `topics` filters by topic in the same way."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,8 +10,8 @@ from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 from pyswarm.transport.message import Message, dataclass
 
 KEPT_SECRET = b"pyswarm-kept-secret:"
-"""Followed by a secret's id, this stands in for the secret's value in a revision's files. A deploy that gives it as the
-value of that secret keeps the stored value."""
+"""The prefix of the placeholder that replaces a secret's value in a revision's files; the secret's id follows the
+prefix. If a deploy sends this placeholder as the secret's value, the stored value is kept."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,13 +19,15 @@ class SourceFile(Message):
     """A file that was read to deploy a stack."""
 
     name: str
-    """Its path below `StackSources.root`."""
+    """The file's path, relative to `StackSources.root`."""
     kind: Literal["file", "config", "secret", "unused"] = "file"
-    """`config` and `secret` files are the data of that object. An `unused` file belongs to a secret or config that the
-    deploy did not create, such as a build secret, and its data is not kept."""
+    """What the file is used for. `config` and `secret`: it holds the data of a config or a secret. `unused`: it belongs
+    to a secret or config that the deploy did not create, such as a build secret, and its data is not stored. `file`:
+    any other file."""
     data: bytes = b""
     source: str = ""
-    """For a config or secret: its name in a request, and the id of its version in a revision."""
+    """The config or secret whose data this file holds. In a deploy request, this is the object's name. In a stored
+    revision, it is the id of the version that was deployed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,8 +47,9 @@ class StackSources(Message):
     """The shell variables that the Compose files use, with their values at the time of the deploy."""
     files: tuple[SourceFile, ...] = ()
     secret_variables: StrMap = field(default_factory=dict[str, str])
-    """The variables that are only the value of a secret, each with that secret as in `SourceFile.source`. Clients get
-    them among `variables`, with placeholders."""
+    """The environment variables that are used only as the value of a secret. Maps each variable's name to that secret
+    (its name or id, as in `SourceFile.source`). In responses to clients, these variables also appear in `variables`,
+    with placeholders for their values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +67,8 @@ class Release(Message):
     timeout: float = 0.0
     """Seconds after which the revision has failed if it has not converged; 0 waits for as long as it makes progress."""
     git_attempt: str = ""
-    """For a deploy that the managers started from a repository: `GitSource.attempt`."""
+    """For a deploy that the managers started from a git repository: the one-time token that authorizes it
+    (`GitSource.attempt`)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,11 +80,13 @@ class RevisionContent(Message):
     networks: tuple[NetworkSpec, ...] = ()
     volumes: tuple[VolumeSpec, ...] = ()
     secrets: tuple[Secret, ...] = ()
-    """The versions that the services use, without their data."""
+    """The versions of the secrets that the services use, without their data."""
     configs: tuple[Config, ...] = ()
-    """The versions that the services use. Their data is not stored here, but is filled in for clients."""
+    """The versions of the configs that the services use. Their data is not stored in the revision, but is filled in for
+    clients."""
     sources: StackSources | None = None
-    """None if the stack was not deployed from files, or if the caller may not see them."""
+    """The files and variables that the stack was deployed from. None if it was not deployed from files, or if the
+    caller may not see them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,7 +105,8 @@ class RevisionsResponse(Message):
 class GetRevisionRequest(Message):
     stack: str
     number: int = 0
-    """0 requests the current state, which includes changes that made no revision, such as scaling."""
+    """The number of the revision to return. 0 requests the stack's current state, which includes changes that created
+    no revision, such as scaling."""
     secrets: bool = False
     """Include the values of secret files. Only administrators may ask for them."""
 
@@ -107,7 +114,7 @@ class GetRevisionRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GetRevisionResponse(Message):
     revision: StackRevision | None = None
-    """None for the current state."""
+    """The requested revision's record; None if the stack's current state was requested."""
     content: RevisionContent = field(default_factory=RevisionContent)
 
 
@@ -115,5 +122,5 @@ class GetRevisionResponse(Message):
 class RollbackStackRequest(Message):
     stack: str
     number: int = 0
-    """The revision to restore; 0 is the last one that worked before the current one."""
+    """The number of the revision to restore; 0 selects the last successful revision before the current one."""
     dry_run: bool = False

@@ -73,9 +73,10 @@ class ExecInputMessage(Message):
     """Input to an exec stream. The first message starts the command, and later messages carry its standard input and
     terminal size.
 
-    A `detach` message leaves the command running. The stream then ends immediately with exit code 0, or with the
-    command's own code if it fails to start. If the data of `detach` is `FOLLOWED`, an empty output chunk signals the
-    start instead, and the exit code arrives when the command ends."""
+    A `detach` message leaves the command running in the background. Normally the stream then ends immediately, with
+    exit code 0 if the command started, or with the exit code of the failure if it did not. If the `detach` message's
+    `data` is the constant `FOLLOWED`, the stream stays open instead: an empty output chunk signals that the command has
+    started, and the real exit code arrives when it exits."""
 
     start: ExecStart | None = None
     kind: Literal["start", "stdin", "eof", "resize", "detach"] = "stdin"

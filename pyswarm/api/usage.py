@@ -37,10 +37,11 @@ class Use(Message):
     memory: int = 0
     """Memory usage in bytes."""
     cpu_hour: tuple[float, ...] = ()
-    """One value per minute over the last hour, newest last. Sent only in the first message."""
+    """The history of CPU usage: one value per minute over the last hour, newest last. Sent only in the stream's first
+    message."""
     memory_hour: tuple[float, ...] = ()
     disk: int = 0
-    """Disk usage in bytes. Like the next two fields, it is set only for the usage of a whole machine."""
+    """Disk usage in bytes. This field, `disk_size` and `disk_hour` are set only for the usage of a whole machine."""
     disk_size: int = 0
     disk_hour: tuple[float, ...] = ()
 

@@ -12,8 +12,11 @@ LATEST = "latest"
 
 
 def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
-    """Return the backup whose id starts with `wanted`. For `latest`, return the newest backup, skipping provisional
-    ones (the first scheduled backups of a recreated volume). `backups` are sorted oldest first. Raises NotFound."""
+    """Return the backup whose id starts with `wanted`, or the newest backup if `wanted` is "latest". `backups` are
+    sorted oldest first. Raises NotFound.
+
+    "latest" skips provisional backups, unless there are no others. These are the first scheduled backups of a volume
+    that was removed and created again."""
     if wanted in ("", LATEST):
         found = ([each for each in backups if not each["provisional"]] or backups)[-1:]
     else:
@@ -27,8 +30,10 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
 
 
 def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: str) -> Mapping[str, Backup]:
-    """Return one backup for each volume of a consistency group, all taken at the same time as the backup `wanted` of
-    the volume `named`. `latest` selects the newest time for which all volumes have a backup. Raises NotFound."""
+    """Return one backup for each volume of a consistency group, all taken at the same time. Raises NotFound.
+
+    The user chose one backup: `named` is the name of its volume, and `wanted` is its id. If `wanted` is "latest", the
+    newest time for which all volumes have a backup is used."""
     by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
     complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
     if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):

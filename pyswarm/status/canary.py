@@ -29,8 +29,9 @@ def versions(service: Service, tasks: Iterable[Task]) -> tuple[list[Task], list[
 
 
 def weights(share: float, new: int, old: int) -> tuple[int, int]:
-    """Return the weight of one new task and of one old task, so that the `new` tasks together get `share` of the
-    requests. `new` and `old` are numbers of tasks."""
+    """Return two load-balancing weights: one for each new task and one for each old task. They are chosen so that the
+    new tasks together get the fraction `share` of the requests. `new` and `old` are the numbers of new and old
+    tasks."""
     new_share, old_share = share / new, (1 - share) / old
     ratio = min(new_share, old_share) / max(new_share, old_share)
     low = max(1, int(MAX_WEIGHT * ratio))

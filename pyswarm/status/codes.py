@@ -1,8 +1,9 @@
-"""The codes of reasons (`pyswarm.objects.Reason`).
+"""The codes that identify each kind of `Reason` (`pyswarm.objects.Reason`), the record of why an object is in its
+state.
 
-A code's value is its name in lower case. Codes are stored in the cluster's state and sent to other versions, so a
-released code keeps its name and meaning. `pyswarm.status.wording` has the text and the arguments of each code.
-"""
+A code's value is its name in lower case. Codes are stored in the cluster's state and sent to other pyswarm versions, so
+a code that has been released must keep its name and meaning. `pyswarm.status.wording` has the text and the arguments of
+each code."""
 
 from __future__ import annotations
 

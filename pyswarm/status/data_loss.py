@@ -39,7 +39,8 @@ def mounted_names(services: Iterable[Service]) -> Callable[[str], bool]:
 
 def kept_by_down(volume: Volume, declared: Collection[str] | None, external: Collection[str]) -> str:
     """Return why `compose down -v` keeps a volume that has the project's label, or "" if it deletes the volume.
-    `declared` are the volumes that the file's services use; None without a file."""
+    `declared` has the names of the volumes that the Compose file's services use, or is None if the command runs without
+    a Compose file."""
     labels = volume.spec.labels
     names = {volume.spec.name, labels.get(SLOT_OF_LABEL, volume.spec.name)}
     if KEPT_OF in labels:
@@ -73,8 +74,9 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
 
 
 def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
-    """Resolve a host name that several nodes share to the id of the node that is down. Such a record is left behind
-    when a machine joins again. Any other `ref` is returned unchanged. Raises Conflict if the name stays ambiguous."""
+    """Return the reference to use for removing the node `ref`. If `ref` is a host name that several nodes share, return
+    the id of the one that is down: a machine that joins the cluster again leaves such a stale node behind. Any other
+    `ref` is returned unchanged. Raises Conflict unless exactly one of the nodes with the shared name is down."""
     same_name = [node for node in nodes if (node.spec.name or node.description.hostname) == ref]
     if len(same_name) < 2:
         return ref
@@ -108,8 +110,9 @@ def removal_warnings(
 
 
 def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
-    """Return a warning for a user who moves the volume's home away from an unreachable node, which may still be writing
-    to it. Returns "" if no task can be running there."""
+    """Return a warning for a user who gives the volume a new home node while the old one is unreachable, because the
+    old node may still be writing to its own copy. Returns "" if the old node is reachable or is known to have stopped
+    its tasks."""
     home = next((node for node in nodes if node.id == volume.node_id), None)
     if home is not None:
         why = node_status(home.status)

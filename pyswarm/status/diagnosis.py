@@ -1,8 +1,7 @@
-"""Explain the health of a service, task, node, volume or stack in a few sentences, for `why` and the web UI.
+"""Explain the health of a service, task, node, volume or stack in a few sentences, for `pyswarm why` and the web UI.
 
-`pyswarm.status.health` decides what is healthy. An answer adds for how long, what was tried, what to do, and which
-task's log has the details.
-"""
+`pyswarm.status.health` decides whether an object is healthy. A diagnosis (`Answer`) adds how long the problem has
+lasted, what the cluster has tried, what the user can do, and which task's log has the details."""
 
 from __future__ import annotations
 
@@ -54,7 +53,7 @@ class Answer:
     log_of: str = ""
     """The id of the task whose last log lines have the details; "" for none."""
     of_data: tuple[str, ...] = ()
-    """The sentences of `said` that describe a volume failover."""
+    """The sentences of the diagnosis (the field `said`) that describe a volume failover."""
     health: Health = _HEALTHY
 
     @property
@@ -104,8 +103,8 @@ def service(found: Service, cluster: Cluster) -> Answer:
 
 
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
-    """Diagnose a service like `service` does, for a caller that already has the service's tasks and its progress
-    (`health.progress_of`)."""
+    """Return the diagnosis of a service. This is the same as the function `service`, for a caller that already has the
+    service's tasks and its progress (`health.progress_of`)."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failed[0] if failed else None
@@ -302,8 +301,8 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
 
 
 def repository(found: GitSource) -> Answer:
-    """Diagnose a stack's git repository. It needs attention if the stack follows it and its newest commit cannot be
-    fetched or deployed."""
+    """Diagnose a stack's git repository. It counts as unhealthy if the stack deploys new commits automatically, and the
+    newest commit cannot be fetched or deployed."""
     name, url = found.id, found.settings.url
     if not found.settings.follow or found.paused or not (found.trouble or found.failure):
         return Answer(about=name, well=True, said=(f"The stack is deployed from {url}.",))
@@ -335,8 +334,8 @@ def everything(cluster: Cluster) -> list[Answer]:
 
 
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
-    """Return the diagnoses worth showing: the unhealthy ones (or `all_healthy` if there are none), followed by the
-    healthy ones that have a notice."""
+    """Return the diagnoses worth showing: first the unhealthy objects, then the healthy ones that have a notice for the
+    user. If no object is unhealthy, the list starts with the diagnosis `all_healthy` instead."""
     notices = [each for each in answers if each.well and each.health.notice is not None]
     return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
 

@@ -25,6 +25,6 @@ def shared_with(node: Node) -> bool:
 
 
 def found_on(node: Node) -> bool:
-    """Return whether the node serves the Docker socket: as a manager, by relay to the managers, or by a local
-    dockerd."""
+    """Return whether containers on the node can mount a Docker socket. That is so on a manager, on a worker that relays
+    the socket to the managers, and on a node that runs its own dockerd."""
     return node.role == "manager" or shared_with(node) or node.description.docker_socket

@@ -1,8 +1,7 @@
 """Classify the error output of other programs: registries, buildah, the OCI runtime and the C library.
 
-These programs report errors only as text. The agent classifies it once, at the step that failed, so that output from a
-container or a health check is never mistaken for it.
-"""
+These programs report errors only as text. The agent turns that text into a reason code once, at the step that failed.
+Classifying it later could mistake the output of a container or a health check for such an error."""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
-"""Decide whether a service, task, node or volume is healthy. `why`, the web UI and metrics all use these answers.
+"""Decide whether a service, task, node or volume is healthy. `pyswarm why`, the web UI and the metrics all use these
+functions.
 
-Health is not convergence. A deploy does not wait for a scheduled job, but the job is unhealthy while its runs fail. A
-rollback fails the deploy that it undid, but the service is healthy again once its previous version runs.
-"""
+Health differs from convergence, which is what a deploy waits for. A cron job always counts as converged, but it is
+unhealthy while its runs fail. A deploy whose update was rolled back has failed, but the service is healthy again once
+its previous version runs."""
 
 from __future__ import annotations
 
@@ -51,7 +52,8 @@ class Health:
 
 
 def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Known) -> Progress:
-    """Return the service's progress towards its current spec, even if a rollback put that spec in place."""
+    """Return the service's progress towards its current spec. Unlike for a deploy, a completed rollback does not count
+    as a failure."""
     return assess(service, tasks, now, known, rolling_back=True)
 
 
@@ -77,8 +79,8 @@ def _automatic_rollback(service: Service) -> Reason | None:
 
 
 def _down_since(tasks: Iterable[Task], known: Known) -> float:
-    """Return the earliest time since which one of the service's slots (replicas) has had no task that kept running; 0
-    if every slot has a running task."""
+    """Return since when the service has been missing a replica: the earliest time at which one of its slots that is now
+    down stopped running or began to crash-loop. Returns 0 if every slot has a running task."""
     times: list[float] = []
     for slot in by_slot(tasks):
         nodes = [known.node(task.node_id) for task in slot if running(task)]
@@ -142,8 +144,8 @@ def of_node(node: Node) -> Health:
 
 
 def of_volume(volume: Volume, now: float = 0.0) -> Health:
-    """Return a volume's health. It is unhealthy while its replications or backups fail or are late. A lost home node is
-    reported for the services that use the volume instead."""
+    """Return a volume's health. It is unhealthy while its replications or backups fail or are late. The loss of its
+    home node does not count here: that is reported in the health of the services that use the volume."""
     reasons = tuple({**late(volume, now), **failures(volume)}.values())
     if not reasons:
         return Health("healthy")

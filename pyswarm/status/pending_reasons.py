@@ -24,7 +24,8 @@ def blocking_reason(task: Task, now: float) -> Reason | None:
 
 
 def restart_delay(task: Task, now: float, cause: Reason | None = None) -> Reason:
-    """Return the reason of a task that waits for its restart delay. `cause` is why the previous task failed."""
+    """Return the `Reason` that says that a task is waiting for its restart delay to pass. `cause` is why the previous
+    task failed."""
     failures = task.backoff if task.backoff > 1 else ""
     return reason(Code.RESTART_DELAY, cause, countdown=f"{task.not_before - now:.0f}", failures=failures)
 
@@ -82,10 +83,12 @@ def steady(text: str) -> str:
 
 
 def way_out(error: str) -> str:
-    """Return the advice for the error text of a task that waits for its volume's node. Prefer `wording.advice`."""
+    """Return advice for a task that waits for its volume's home node, given the task's error text. New code should use
+    `wording.advice`."""
     return wording.advice(released.task_error(error).find(Code.WAITING_FOR_VOLUME_NODE))
 
 
 def advice(trouble: str, name: str) -> str:
-    """Return the advice for the error text of a task of the service `name`. Prefer `wording.advice`."""
+    """Return advice for a task of the service `name`, given the task's error text. New code should use
+    `wording.advice`."""
     return wording.advice(released.task_error(trouble), name=name)

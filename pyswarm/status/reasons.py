@@ -1,10 +1,10 @@
-"""Create reasons, store them in records, and read them back.
+"""Create `Reason` values (why an object is in its state), store them in objects, and read them back.
 
-Every reason field has a text field next to it, which Docker's clients and nodes of 0.2.0 read. The `with_*` functions
-set both. Always read through the functions here: an older node changes only the text, and leaves the reason stale.
+Every field that holds a reason is paired with a plain text field, which Docker's clients and nodes of version 0.2.0
+read. The `with_*` functions set both fields. Always read a reason through the functions here, because an older node
+updates only the text field and leaves the stored reason stale.
 
-To add a reason, add a member to `Code` and its text to `pyswarm.status.wording`.
-"""
+To add a kind of reason, add a member to `Code` and its text to `pyswarm.status.wording`."""
 
 from __future__ import annotations
 
@@ -89,7 +89,8 @@ def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus
 
 
 def task_waiting(task: Task) -> Reason | None:
-    """Return the dependencies that the task is held back for."""
+    """Return why the orchestrator is holding the task back: the dependencies or the preflight check that it waits
+    for."""
     return released.current(task.waiting_reason, task.waiting_for, released.dependencies)
 
 
@@ -101,19 +102,21 @@ def with_waiting(task: Task, new: Reason | None, now: float = 0.0) -> Task:
 
 
 def update_state(status: UpdateStatus) -> Reason | None:
-    """Return what an update is doing. The cause, if any, is what holds it up or made it fail."""
+    """Return what an update is doing, as a `Reason`. That reason's cause, if any, is what blocks the update or made it
+    fail."""
     return released.update(status)[0]
 
 
 def stop_first(status: UpdateStatus) -> Reason | None:
-    """Return why a start-first update stops old tasks first."""
+    """Return why an update with `order: start-first` is stopping old tasks first after all; None if it is not."""
     return released.update(status)[1]
 
 
 def with_update_reason(
     status: UpdateStatus, new: Reason | None, note: Reason | None, now: float
 ) -> UpdateStatus:
-    """Return the update status with a new reason, and with the note (if any) that says why it stops old tasks first."""
+    """Return the update status with the reason `new`. `note`, if given, says why an update with `order: start-first` is
+    stopping old tasks first after all."""
     previous, previous_note = released.update(status)
     return replace(
         status,

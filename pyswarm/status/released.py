@@ -1,9 +1,9 @@
-"""Read reasons from the sentences that 0.1.0 and 0.2.0 write. THE ONLY CODE THAT MATCHES ON PYSWARM'S OWN TEXT.
+"""Parse the status messages that pyswarm 0.1.0 and 0.2.0 write into `Reason` values. THIS IS THE ONLY CODE THAT MATCHES
+ON PYSWARM'S OWN TEXT.
 
 Those releases have no reason codes. Their records survive in the store and in backups, and their agents and managers
-work next to newer ones during an upgrade. The patterns here describe what was released, so they never change with
-`pyswarm.status.wording`.
-"""
+run next to newer ones during an upgrade. The patterns here match the texts of those releases, so they must not change
+when the texts in `pyswarm.status.wording` do."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _Patterns = Sequence[tuple[Code, str]]
 
 
 def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
-    """Return a record's current reason: the `stored` one if it still matches the record's text field, or else the one
-    parsed from that text.
+    """Return a record's current reason. This is the reason `stored` if its text equals `text`, the record's plain text
+    field. Otherwise it is `parse(text)`.
 
-    An older manager keeps fields that it does not know, so after it has changed the text, the stored reason is
-    stale."""
+    The two differ after an older manager has changed the text: it preserves the reason field, which it does not know,
+    so that field is stale."""
     if not text:
         return None
     return stored if stored is not None and stored.text == text else parse(text)
@@ -40,7 +40,8 @@ def other(text: str) -> Reason:
 
 
 def _match(text: str, patterns: _Patterns, parse_cause: Parser = other) -> Reason | None:
-    """Parse by the first pattern that matches all of the text. Named groups become arguments, or the cause."""
+    """Return the reason for the first pattern that matches the whole text, or None. The pattern's named groups become
+    the reason's arguments, except the group `cause`, which `parse_cause` turns into a nested reason."""
     for code, pattern in patterns:
         if found := re.fullmatch(pattern, text, re.DOTALL):
             arguments = found.groupdict()
@@ -135,8 +136,8 @@ _UPDATES: _Patterns = (
 )
 _STOP_FIRST = " (stop-first: "
 _MAX_DEPTH = 4
-"""The deepest nesting of causes in an update's message. Anything below that is a task's own output, which may imitate
-these sentences."""
+"""The maximum depth to which nested causes are parsed in an update's message. Text that is nested deeper is a task's
+own output, which could imitate pyswarm's messages."""
 
 
 def _update(text: str, depth: int = 0) -> Reason:
@@ -149,8 +150,8 @@ def _update(text: str, depth: int = 0) -> Reason:
 
 
 def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
-    """Return an update's reason and its note on why it stops old tasks first. Released versions put both into one
-    message."""
+    """Return two reasons: the update's state, and why it stops old tasks first despite `order: start-first`. Versions
+    up to 0.2.0 write both into the one `message` field."""
     stored = (status.reason, status.stop_first)
     if status.message == "".join(each.text for each in stored if each is not None):
         return stored

@@ -11,8 +11,8 @@ from pyswarm.status.tasks import by_slot, is_job, last_made, of_service, running
 
 @dataclass(frozen=True, slots=True)
 class ServiceCounts:
-    """The numbers of a service's running, desired and completed tasks. Tasks complete in jobs and in services that run
-    once; a completed task is no longer desired."""
+    """The numbers of a service's running, desired and completed tasks. Only jobs and services that run once have
+    completed tasks. A task that has completed no longer counts as desired."""
 
     running: int = 0
     desired: int = 0
@@ -41,8 +41,9 @@ def _complete(task: Task | None) -> bool:
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
-    """Return the number of slots (replicas) whose task was meant to run once until it succeeds, and did. A slot that
-    should always run counts as missing instead, even after it has used up its restarts."""
+    """Return the number of slots (replicas) whose newest task has completed successfully. Returns 0 for a service with
+    the restart condition `any`: it should always run, so a stopped slot counts as missing, even after it has used up
+    its restart attempts."""
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)

@@ -10,7 +10,9 @@ State = Literal["preparing", "following", "retrying", "paused", "not following"]
 
 
 def state_of(source: GitSource) -> State:
-    """Return `preparing` while a commit is fetched and built, and `retrying` while the repository cannot be read."""
+    """Return the state to display for a stack's git repository. It is `preparing` while a commit is being fetched and
+    built, and `retrying` while the repository cannot be read. Otherwise it is `following` (new commits are deployed),
+    `not following` or `paused`."""
     if source.preparing or (source.requested and not source.trouble):
         return "preparing"
     if not source.settings.follow:

@@ -1,8 +1,9 @@
-"""Decides whether and when an ended task is replaced, and which counters its replacement inherits.
+"""Decides whether and when a task that has exited is replaced, and which restart counters its replacement inherits.
 
 Implements Swarm's restart policy (condition, delay 5 s, max_attempts, window), plus exponential backoff for crash
 loops: the n-th consecutive crash waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if that is longer). The
-backoff resets when a task has run for a minute and for twice its previous delay. A successful exit is never a crash."""
+backoff resets once a task has run for at least a minute, and at least twice as long as the delay before its start. A
+successful exit is never a crash."""
 
 from __future__ import annotations
 
@@ -17,10 +18,11 @@ DEFAULT_MAX_DELAY = 300.0
 STABLE = 60.0
 """Minimum seconds that a task must run to end a crash loop."""
 REJECTIONS = 4
-"""Consecutive failures after which a task that its node cannot even start is considered broken."""
+"""The number of consecutive failures after which a task is considered broken, if its node cannot even start it (state
+REJECTED)."""
 CRASHES = 5
-"""Consecutive crashes after which a task that does start is considered broken. This is higher than `REJECTIONS`,
-because the task may be waiting for another service to become ready."""
+"""The number of consecutive crashes after which a task is considered broken, if it starts and then exits. This is
+higher than `REJECTIONS`, because the task may crash only until another service has become ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +42,8 @@ def base_delay(policy: RestartPolicy) -> float:
 
 
 def crash_delay(policy: RestartPolicy, crashes: int) -> float:
-    """Return the seconds to wait after the n-th consecutive crash (n starts at 1). With a delay of 0, the first restart
-    is immediate and the backoff starts at one second with the next."""
+    """Return the seconds to wait before a restart, after `crashes` consecutive crashes (1 or more). If the policy's
+    delay is 0, the first restart is immediate, the second waits one second, and the wait doubles from there."""
     base = base_delay(policy)
     cap = max(base, DEFAULT_MAX_DELAY if policy.max_delay is None else policy.max_delay)
     if not base:

@@ -27,13 +27,16 @@ def in_progress(revision: StackRevision) -> bool:
 
 
 def current(history: Sequence[StackRevision]) -> StackRevision | None:
-    """Return the newest revision that reached the services. One whose `pre_deploy` failed never did."""
+    """Return the newest revision whose specs were applied to the services. A revision whose `pre_deploy` command failed
+    was never applied."""
     return next((each for each in reversed(history) if each.applied_at), None)
 
 
 def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
-    """Return the last revision that worked before the current one. After a rollback that worked, that is the one before
-    the restored revision, so that repeated rollbacks go further back instead of returning to the bad release."""
+    """Return the revision that a rollback restores by default: the last successful one before the current revision.
+
+    If the current revision is itself a rollback and has not failed, the search starts before the revision that it
+    restored. Repeated rollbacks thus go further back, instead of returning to the bad release."""
     now = current(history)
     if now is None:
         return None

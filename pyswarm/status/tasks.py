@@ -32,7 +32,8 @@ def updating(service: Service) -> bool:
 
 
 def held_up(service: Service) -> bool:
-    """Return whether the service's update was paused for lack of progress, so that it may resume by itself."""
+    """Return whether the service's update is paused because it made no progress. Such an update may resume by
+    itself."""
     status = service.update_status
     found = update_state(status) if status is not None and status.state in PAUSED_UPDATE else None
     return found is not None and any(cause.code == Code.NO_PROGRESS for cause in found.causes)
@@ -93,8 +94,8 @@ def fits_nowhere(task: Task) -> bool:
 
 
 def in_preflight(task: Task) -> bool:
-    """Return whether the task is about to replace an older task, whose node is running a preflight check for it
-    (pulling the image and checking the mounts)."""
+    """Return whether this replacement task is waiting for its preflight check. The node of the task that it will
+    replace runs that check: it pulls the new image and checks the mounts."""
     return task.waiting_reason is not None and task.waiting_reason.code == Code.PREFLIGHT
 
 

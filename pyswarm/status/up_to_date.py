@@ -1,9 +1,15 @@
 """Pure functions that decide whether a task matches its service's spec, shared by managers, CLI and Engine API.
 
-A task is not replaced because of: a new spec version with an equal task spec (scaling, a service label), registry
-credentials, the restart policy (the managers apply it), ingress ports (the nodes apply them), or a placement that its
-node still satisfies. A service's first ingress port or domain does replace it, because only a new task can join the
-ingress network."""
+These changes to a service do not replace its tasks:
+
+- changes outside the task spec, such as scaling or a service label;
+- new registry credentials;
+- a new restart policy, which the managers apply;
+- changed ingress ports, which the nodes apply;
+- a new placement that the task's node still satisfies.
+
+Adding a service's first ingress port or domain does replace its tasks, because only a new task can join the ingress
+network."""
 
 from __future__ import annotations
 
@@ -77,9 +83,11 @@ class Matcher:
 
 
 def _stale_before(cluster: Cluster, service: Service) -> float:
-    """Return the latest time at which a dependency with `restart: true` was recreated or began a completed update.
+    """Return the time before which the service's tasks count as outdated because of a dependency with `restart: true`.
+    It is the latest time at which such a dependency was created, or started an update that has since completed.
 
-    The update's start is enough: tasks of this service that started later waited for the dependency's new tasks."""
+    Using the update's start rather than its end is enough, because any task of this service that started later has
+    waited for the dependency's new tasks."""
     latest = 0.0
     for dep in service.spec.depends_on:
         other = cluster.service_named(dep.service) if dep.restart else None

@@ -19,7 +19,8 @@ backup after one and a half backup intervals plus `BACKUP_GRACE`."""
 
 
 def failures(volume: Volume) -> Mapping[str, Reason]:
-    """Return why the volume's last `backup` and last `copy` failed, if its spec asks for them."""
+    """Return why the volume's last backup and last replication failed, under the keys `backup` and `copy`. A key is
+    present only if the volume's spec enables that operation and it has failed."""
     found = {
         "backup": backup_failure(volume.backups) if volume.spec.backup is not None else None,
         "copy": copy_failure(volume) if volume.spec.copies > 1 else None,
@@ -31,8 +32,9 @@ def failures(volume: Volume) -> Mapping[str, Reason]:
 
 
 def late(volume: Volume, now: float) -> Mapping[str, Reason]:
-    """Return which of the volume's `backup` and `copy` are overdue, whether or not an attempt has failed. The oldest
-    replica decides; if there is none, the time counts from the last change of the volume's record."""
+    """Return a reason under the key `backup` if the volume's backup is overdue, and under `copy` if its replication is,
+    whether or not an attempt has failed. For replication, the age of the oldest replica is used. If there is no backup
+    or replica yet, the age is counted from the last change of the volume's record."""
     spec, deadlines = volume.spec, dict[str, tuple[float, float]]()
     if spec.backup is not None and spec.backup.every:
         deadlines["backup"] = (volume.backups.at, 1.5 * spec.backup.every + BACKUP_GRACE)

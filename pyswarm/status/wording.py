@@ -1,11 +1,11 @@
-"""The text of every reason, and the advice for it. No decision depends on anything in this module.
+"""The text of every `Reason`, and the advice for it. The texts are only displayed: no program logic depends on them.
 
-A template is a format string, or a function for text with optional parts. Both get the reason's arguments by name,
-`cause` (the text of its first cause) and `causes` (all of them, separated by commas). A missing name is empty.
+A template is a format string, or a function for text with optional parts. Both kinds get these fields: the reason's
+arguments by name, `cause` (the text of its first cause) and `causes` (the texts of all causes, separated by commas). A
+field that is not set is the empty string.
 
 Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for. Texts marked "0.2.0" are
-matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster.
-"""
+matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster."""
 
 from __future__ import annotations
 
@@ -342,7 +342,8 @@ ADVICE: Mapping[str, Template] = {
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,
 }
-"""What to do about a reason; `name` is the service's name. If several reasons apply, the first one here is used."""
+"""The templates of the advice for users, by reason code. In a template, the field `name` is the service's name. If
+several reasons apply, the one that comes first in this table is used."""
 
 
 def _render(template: Template, fields: Fields) -> str:
@@ -350,7 +351,8 @@ def _render(template: Template, fields: Fields) -> str:
 
 
 def text(reason: Reason) -> str:
-    """Render a reason. For a code of a newer version, return the text that came with it."""
+    """Return the text of a reason, rendered from the template for its code. If the code is unknown because a newer
+    version wrote it, return the text that is stored in the reason."""
     template = TEXT.get(reason.code)
     return (reason.text or reason.code) if template is None else _render(template, Fields(reason))
 

@@ -57,8 +57,10 @@ def effective(
     """Return a container's capabilities, ordered by number.
 
     Docker's rules apply: a privileged container has all; `cap_add: ALL` gives all but the dropped ones; `cap_drop: ALL`
-    leaves only the added ones; otherwise the default set plus the added and minus the dropped ones. `available` holds
-    the agent's own capabilities. Requesting one by name that the agent lacks raises Invalid."""
+    leaves only the added ones; otherwise the container has the default set, plus the added and minus the dropped ones.
+
+    `available` holds the agent's own capabilities, and the container gets no others. Raises Invalid if `add` names a
+    capability that the agent lacks."""
     added = [canonical(name, f"cap_add[{index}]") for index, name in enumerate(add)]
     dropped = {canonical(name, f"cap_drop[{index}]") for index, name in enumerate(drop)}
     if privileged:

@@ -134,8 +134,9 @@ def _check_ip(value: str, text: str) -> None:
 
 
 def label_of(descriptor: str, node: Node) -> str | None:
-    """Return the node's value for a spread descriptor: `node.labels.X` or `engine.labels.X` ("" if it lacks the label),
-    or one of `PLAIN_KEYS`. Returns None for any other descriptor, which has no effect on spreading."""
+    """Return the node's value for the key of a `spread` placement preference. `descriptor` is `node.labels.X`,
+    `engine.labels.X` or one of `PLAIN_KEYS`; a label that the node lacks gives "". Returns None for any other
+    descriptor, which then has no effect on spreading."""
     lower = descriptor.lower()
     if lower in _PLAIN:
         return _PLAIN[lower](node)
@@ -193,7 +194,8 @@ def takes_new_tasks(node: Node, service: Service) -> bool:
 
 
 def keeps_tasks(node: Node, service: Service) -> bool:
-    """Return whether the service's task may stay on the node. A paused or unknown node keeps its tasks."""
+    """Return whether the service's task may stay on the node. A node that is paused, or whose state is UNKNOWN, keeps
+    its tasks."""
     return (
         node.status.state != NodeState.DOWN
         and not node.empties

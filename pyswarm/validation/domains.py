@@ -50,8 +50,8 @@ def canonical_host(text: str) -> str:
 
 
 def split_address(text: str, path: str = "") -> tuple[str, str]:
-    """Split `shop.example.com/api/` into its canonical host and path, and append `path`. A URL is returned whole, as an
-    invalid host."""
+    """Split an address such as `shop.example.com/api/` into its canonical host and its path, and append `path` to that
+    path. A URL with a scheme is returned unsplit as the host, so that validation rejects it later."""
     if "://" in text:
         return text, "/"
     host, _, prefix = text.partition("/")
@@ -64,13 +64,13 @@ def redirect_url(text: str) -> str:
 
 
 def route_id(service_id: str, route: Route) -> str:
-    """Return a route's id in the access logs. It includes the service, so that a later owner of the address cannot read
-    earlier requests."""
+    """Return a route's id in the access logs. It includes the service's id, so that another service that later takes
+    over the same host and path cannot read the earlier requests."""
     return f"{service_id}@{route.address}"
 
 
 def hosts_overlap(one: str, other: str) -> bool:
-    """Return whether some request's host matches both names."""
+    """Return whether two host names, which may be wildcards, can both match the same request."""
     return one == other or _wildcard_for(one) == other or _wildcard_for(other) == one
 
 

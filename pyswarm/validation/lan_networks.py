@@ -27,7 +27,7 @@ class Lan:
 
 
 def lan_of(driver: Driver) -> Lan | None:
-    """Return a driver's LAN settings, or None for the cluster's own networks."""
+    """Return the LAN settings of a macvlan or ipvlan driver, or None for any other network driver."""
     if driver.name not in MODES:
         return None
     mode = driver.options.get(f"{driver.name}_mode") or next(iter(MODES[driver.name]))

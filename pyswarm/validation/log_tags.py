@@ -21,7 +21,8 @@ def render(template: str, task: Task, hostname: str) -> str:
 
 
 def problem(template: str) -> str:
-    """Return why a log tag template is invalid for every task (bad syntax or an unknown field), or "" if it is not."""
+    """Return the error in a log tag template that would make it fail for every task (bad syntax or an unknown field),
+    or "" if there is none."""
     try:
         parsed = Template(template)
     except Invalid as error:
@@ -36,8 +37,8 @@ def problem(template: str) -> str:
 
 
 class _Sample(Struct):
-    """Sample data for checking a log tag template. It remembers a field that the template used but that does not
-    exist."""
+    """Sample data for checking a log tag template. If the template uses a field that does not exist, the field's name
+    is recorded in `unknown`."""
 
     unknown = ""
 

@@ -30,7 +30,8 @@ def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
 
 
 def written(granted: Sequence[Grant]) -> str:
-    """Format grants as `grants` parses them, highest role first."""
+    """Format a user's roles as text, such as `operator=shop,blog viewer`, with the highest role first. This is the form
+    that the function `grants` parses."""
     words: list[str] = []
     for role in reversed(ROLES):
         stacks = [grant.stack for grant in granted if grant.role == role]

@@ -1,10 +1,11 @@
 """Cron schedules: computes a job's next run time. Does no I/O.
 
 A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), a macro (`@hourly`, ...),
-or `@every DURATION`. Times are in the schedule's time zone. A time that a clock change skips runs right after the jump,
-and a repeated time runs once, unless the schedule matches every hour.
+or `@every DURATION`. Times are in the schedule's time zone. When daylight saving time skips a scheduled time, the job
+runs right after the clock change. When it repeats a scheduled time, the job runs only once. Neither rule applies to a
+schedule that matches every hour.
 
-cronsim (2.9) is not used, because within a repeated hour it returns a next time that has already passed."""
+The library cronsim (2.9) is not used, because within a repeated hour it returns a next time that has already passed."""
 
 from __future__ import annotations
 
@@ -101,7 +102,8 @@ class Schedule:
             span *= 4
 
     def _skipped_before(self, at: datetime) -> bool:
-        """Return whether a clock change has just skipped a scheduled time."""
+        """Return whether the clocks were set forward just before `at` (daylight saving time), and skipped a scheduled
+        time."""
         minute = timedelta(minutes=1)
         before, now = (each.astimezone(self.zone).replace(tzinfo=None) for each in (at - minute, at))
         skipped = (before + count * minute for count in range(1, (now - before) // minute))

@@ -17,10 +17,11 @@ from pyswarm.status.standalone import is_standalone
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
-"""Expands a template, given its field and its text."""
+"""A function that expands one template. It takes the path of the spec field, for error messages, and the template's
+text."""
 _NAMES_TASK = re.compile(r"[\s({$]\.(Service|Node|Task)\b")
 _ESCAPED_BRACES = re.compile(r'\{\{-?\s*["`]\{\{')
-"""Matches `{{"{{"}}`, with which stacks of earlier releases had to write literal braces."""
+"""Matches `{{"{{"}}`, the escape for literal double braces, which stacks of earlier releases had to use."""
 
 
 def task_context(task: Task, node: Node) -> Struct:
@@ -46,7 +47,8 @@ def task_context(task: Task, node: Node) -> Struct:
 
 
 def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
-    """Return a function that expands a task's templates, with one work limit for all of them."""
+    """Return a function that expands a task's templates. All templates that it expands share one limit on the amount of
+    work (`Allowance`)."""
     context, allowance = task_context(task, node), Allowance()
 
     def expand(where: FieldPath, text: str) -> str:
@@ -61,11 +63,12 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
 
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
-    """Return the container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm, and with the
-    names of the slot's own volumes. Raises Invalid, naming the field.
+    """Return the task's container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm.
+    Per-slot volumes get the names for this task's slot, such as `data.2`. Raises Invalid, naming the field.
 
-    Double braces are often meant for the program in the container. They are therefore plain text in a standalone
-    container, and in a Compose file's variables that refer to none of `.Service`, `.Node` and `.Task`."""
+    Double braces are often meant for the program in the container, so they are left as plain text in two cases:
+    anywhere in a standalone container, and in an environment variable from a Compose file that does not refer to
+    `.Service`, `.Node` or `.Task`."""
     spec = task.spec.container
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
@@ -92,12 +95,13 @@ def _is_template(variable: str, labels: Mapping[str, str]) -> bool:
 
 
 def problems(spec: ServiceSpec) -> Sequence[str]:
-    """Return a message for each template in a service spec that no node could expand (see `invalid_fields`)."""
+    """Return the problems that `invalid_fields` finds in a service spec's templates, as messages."""
     return [str(problem) for problem in invalid_fields(spec)]
 
 
 def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
-    """Return the first template of a service that no node could expand, found by trying a placeholder task and node."""
+    """Return the problem with the first of a service's templates that no node could expand; empty if there is none. The
+    templates are tested by expanding them for a placeholder task and node."""
     word = "x" * 64
     task = Task(
         id=word,

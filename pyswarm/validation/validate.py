@@ -55,8 +55,8 @@ MAX_REPLICAS = 100_000
 """The maximum number of replicas per service. It is far more than a cluster can run, and makes a typo fail instead of
 being scheduled."""
 _RAFT_MAX = 10_000_000
-"""The limit for Raft log entries that are kept, or written between two snapshots. A manager replays them all when it
-starts."""
+"""The upper limit for two Raft settings: the number of log entries between two snapshots, and the number kept after a
+snapshot. A manager replays all of these entries when it starts."""
 _SNAPSHOTS_MAX = 100
 MAX_SECRET = 500 * 1024
 MAX_CONFIG = 1000 * 1024
@@ -100,8 +100,9 @@ def service_problems(spec: ServiceSpec) -> Sequence[str]:
 
 
 def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
-    """Raise Invalid unless the service spec is valid. Problems that an earlier release accepted in the `stored` spec
-    are tolerated, so that the service can still be scaled, stopped and fixed."""
+    """Raise Invalid unless the service spec is valid. `stored` is the service's current spec, if it exists. Problems
+    that `stored` already has, because an earlier release accepted them, are tolerated, so that the service can still be
+    scaled, stopped and fixed."""
     found = invalid_service_fields(spec)
     known = invalid_service_fields(stored) if found and stored is not None else ()
     _refuse(
@@ -631,8 +632,8 @@ def _port(where: FieldPath, port: PortConfig) -> Problems:
 
 
 def _attachments(task: TaskSpec) -> Problems:
-    """Validate the attachments' addresses. Every node on a network receives them, so a malformed one would block all of
-    those nodes."""
+    """Yield the problems with the addresses in a task's network attachments. Every node on a network receives these
+    addresses, so a malformed one would block all of those nodes."""
     for index, each in enumerate(task.networks):
         if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
             yield FieldProblem(

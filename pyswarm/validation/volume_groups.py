@@ -1,8 +1,9 @@
-"""Consistency groups: volumes that services use together, and the rules for protecting them. Does no I/O.
+"""Consistency groups: volumes that services use together, and the rules for their replication, failover and backups.
+Does no I/O.
 
-A database may keep its data in one volume and its log in another. It can start only from replicas or backups of the
-same moment, so the volumes of a service, and of services that share any of them, are protected as one group.
-"""
+A database may keep its data in one volume and its log in another. It can start only from replicas or backups that were
+taken at the same moment. So all volumes of a service form one group, together with the volumes of any other service
+that shares one of them."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from pyswarm.objects import SLOT_OF_LABEL, Volume
 from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
 
 ServicesWith = Callable[[str], Iterable[ServiceSpec]]
-"""Returns the services that mount a volume."""
+"""A function that returns the services that mount the volume with a given name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,8 +28,9 @@ class Problem:
 
 
 def forms_groups(service: ServiceSpec) -> bool:
-    """Return whether the service's volumes form a consistency group. Those of jobs and standalone containers do not,
-    because these come and go, nor do those of global services, which are not bound to a volume's home node."""
+    """Return whether the service's volumes form a consistency group. Only replicated services form groups. Jobs and
+    standalone containers do not, because they are short-lived. Global services do not, because they are not bound to a
+    volume's home node."""
     return service.mode.kind == "replicated" and not service.standalone
 
 
@@ -104,7 +106,8 @@ def _failover_obstacle(
 
 
 def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
-    """Return why a group cannot fail over even with fresh replicas, and the fix; "" if it can."""
+    """Return why a consistency group could not fail over even if its replicas were up to date, and how to fix that; ""
+    if it could."""
     for volume in group:
         if volume.spec.copies <= 1:
             return (
@@ -122,8 +125,9 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
 
 
 def unfenced(group: Sequence[Volume], services_with: ServicesWith) -> Iterator[tuple[str, ServiceSpec]]:
-    """Yield the volumes and services that write to the group but mount no volume with `failover`. An isolated node
-    would keep them running."""
+    """Yield (volume name, service) for each service that writes to a volume of the group, but mounts none of the
+    group's volumes that have `failover` set. A node that is cut off from the managers would keep such a service
+    running, because it stops only the services with a `failover` volume."""
     specs = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume.spec for volume in group}
     fenced = {name for name, spec in specs.items() if spec.failover is not None}
     for name in specs:

@@ -35,13 +35,13 @@ NO_PROGRESS = "No progress for {:g} s. The managers keep trying; use `--timeout`
 
 @dataclass(slots=True)
 class ProgressDeadline:
-    """Tracks the progress of the services that a command waits for since the time `began`, and decides when to give
-    up."""
+    """Decides when a command should give up waiting for services to converge, by tracking their progress. `began` is
+    the time at which the wait began."""
 
     began: float
     _best: dict[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
     _progressed_at: float = field(init=False)
-    """When a service last made progress beyond its previous best."""
+    """The last time at which a service got closer to convergence than it had been before during this wait."""
     _unblocked_at: float = field(init=False)
     """The last time at which a task or an update could proceed without the user's help."""
 

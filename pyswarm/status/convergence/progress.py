@@ -1,11 +1,13 @@
-"""Decide whether a service has converged, and which of its slots have not.
+"""Decide whether a service has converged, and which of its slots (replicas) have not.
 
 `assess` looks at one service and its tasks at one moment. It uses the managers' own rules for which tasks are up to
-date and which will be replaced. A service has converged when no update is running and every slot runs an up-to-date
-task, or has completed a task that runs only once. It does not wait for a node that is down to confirm a stop, or for a
-global service's task on a paused node. A rollback fails the update that it undid. A task that will not be restarted
-fails its service.
-"""
+date and which will be replaced.
+
+A service has converged when no update is running, and every slot either runs an up-to-date task or has completed a task
+that runs only once. Two things do not delay convergence: a stopping task on a node that is down, and an outdated task
+of a global service on a paused node.
+
+The verdict is `failed` if the service's update was rolled back, or if a task has stopped and will not be restarted."""
 
 from __future__ import annotations
 
@@ -43,8 +45,9 @@ from pyswarm.validation.constraints import keeps_tasks, node_matches, takes_new_
 
 Verdict = Literal["going", "stable", "failed"]
 Needs = Literal["", "turn", "service", "deploy", "place", "repair"]
-"""What a slot (replica) is waiting for: nothing, its turn in the update, another service, a service that is not
-deployed, a suitable node, or a fix for a task that fails on every start."""
+"""What a slot (replica) is waiting for. "": nothing. `turn`: its turn in the update. `service`: a service that it
+depends on. `deploy`: a service that it depends on but that is not deployed. `place`: a suitable node. `repair`: a fix
+for a task that fails on every start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,27 +80,31 @@ class Progress:
     """The reason as text, if the service has failed."""
     lagging: tuple[Lagging, ...] = ()
     since: float = 0.0
-    """When the service's newest task started running. The service counts as stable some time after that."""
+    """When the service's newest task started running. The service counts as stable once the update's `monitor` period
+    has passed since then."""
     failing_task: str = ""
     """Id of a task whose log explains the failure; "" if there is none."""
     verb: str = "running"
-    """`running`, or `completed` for jobs, and for services whose tasks run only once and have finished."""
+    """The word that is shown next to the number of converged slots. It is `completed` for jobs, and for services whose
+    tasks run only once and have finished. It is `running, scheduled` for cron jobs, and otherwise `running`."""
     notes: tuple[str, ...] = ()
     """Notes on nodes that the deploy skipped, and why, such as `w2 is down: ...`."""
     failure: Reason | None = None
     """Why the verdict is `failed`."""
     phase: str = ""
-    """A description of the canary phase that the service's update is waiting in, which explains why slots are not done;
-    "" outside that phase."""
+    """While the service's update is in its canary phase: a description of that phase, which explains why some slots
+    (replicas) have not been updated yet. Otherwise ""."""
 
     @property
     def works(self) -> bool:
-        """Return whether a task of this job is running. A command waits for a running job without a deadline."""
+        """Return whether the service is a job with a task that is still running. A command waits for such a job without
+        a deadline."""
         return self.verb == "completed" and any(lag.state == "running" for lag in self.lagging)
 
 
 def monitor(service: Service) -> float:
-    """Seconds a task must run before it counts as stable: the update's monitor, Swarm's 5 by default."""
+    """Return the seconds that a task must run before it counts as stable: the `monitor` setting of the service's update
+    config, or Swarm's default of 5."""
     configured = update_config(service.spec.update).monitor
     return 5.0 if configured is None else configured
 
@@ -105,7 +112,8 @@ def monitor(service: Service) -> float:
 def assess(
     service: Service, tasks: Iterable[Task], now: float, known: Known, *, rolling_back: bool = False
 ) -> Progress:
-    """Return the service's progress. With `rolling_back`, a completed rollback is not a failure."""
+    """Return the service's progress towards its spec. A completed rollback normally gives the verdict `failed`. It does
+    not if `rolling_back` is set, which means that the caller is waiting for the rollback itself."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
     snapshot = _Snapshot(service, now, known, of_service(service, tasks))
@@ -157,7 +165,7 @@ class _Snapshot:
         return keeps_tasks(node, self.service) and live(task) and holds_resources(task)
 
     def done(self, slot: Sequence[Task]) -> Task | None:
-        """Return the task by which this slot (replica) counts as converged: one that runs the current spec, or has
+        """Return the task that makes this slot (replica) count as converged: a task that runs the current spec, or has
         completed. Returns None if there is none."""
         if is_job(self.service):
             return next((task for task in slot if task.status.state == TaskState.COMPLETE), None)
@@ -173,7 +181,7 @@ class _Snapshot:
         return newest if completed and self._matcher.clean(newest) else None
 
     def left(self, slot: Sequence[Task]) -> bool:
-        """Return whether a slot (replica) that has not converged may still do so."""
+        """Return whether a slot (replica) that has not converged yet can still converge."""
         newest = slot[0]
         if any(holds_resources(task) for task in slot if not wanted(task)):
             return True
@@ -311,8 +319,8 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
 
 
 def _notes(snapshot: _Snapshot) -> Iterable[str]:
-    """Describe a canary that tested nothing, and the nodes on which a global service cannot be deployed or updated
-    now."""
+    """Yield notes for the user: that a canary phase ended without testing the new version, and on which nodes a global
+    service cannot be deployed or updated now."""
     status = snapshot.service.update_status
     if status is not None and status.canary_untested is not None:
         yield status.canary_untested.text

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 TICK = 0.2
 """Seconds between checks while no event arrives."""
 MOST_REASONS = 4
-"""The maximum number of lagging slots to list per service."""
+"""The maximum number of slots (replicas) that have not converged to list for each service."""
 LOG_LINES = 10
 _KINDS = ("node", "service", "task")
 
@@ -78,7 +78,8 @@ class _Watched:
             await asyncio.sleep(min(0.1 * failures, 1.0))
 
     def _keep_only(self, present: Collection[str]) -> None:
-        """Drop objects that were removed while disconnected: there are no events for those."""
+        """Drop the objects that are not in `present` from the in-memory copy. They were removed while the event stream
+        was disconnected, so no event reports their removal."""
         for table in (self.known.services, self.known.nodes, *self.tasks.values()):
             for each in [each for each in table.values() if each.id not in present]:
                 self._apply(each, gone=True)
@@ -108,7 +109,8 @@ class View(Protocol):
     """Displays the services' progress."""
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """Show each service's progress. `waiting` is the remaining monitor time once all have converged."""
+        """Show each service's progress. Once all have converged, `waiting` is the number of seconds for which they must
+        still keep running to count as stable (the update's `monitor` period)."""
         ...
 
     def finish(self, found: Sequence[Progress]) -> None:
@@ -222,7 +224,7 @@ async def last_lines(client: Client, task: str) -> list[str]:
 
 
 def reason_of(lag: Lagging) -> str:
-    """Return a line about a lagging slot, such as `web.2: pending: no suitable node`."""
+    """Return a line about a slot (replica) that has not converged, such as `web.2: pending: no suitable node`."""
     return f"{lag.name}: {lag.state}" + (f": {lag.reason}" if lag.reason else "")
 
 
