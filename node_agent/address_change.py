@@ -1,8 +1,9 @@
-"""Switches a node to its new address after a change, for example by DHCP.
+"""Switches a node to its new IP address after the machine's address has changed, for example by DHCP.
 
-A manager announces the new address to the other managers through etcd (`manager.raft.membership`), and to all nodes
-through its node record. It never switches to an address at which the others might not reach it: a briefly unplugged
-cable must not move cluster traffic to another interface permanently."""
+A manager announces its new address to the other managers through etcd (`manager.raft.membership`), and to all nodes
+through its node record. A manager never switches to an address at which the other managers might not reach it,
+because a briefly unplugged cable must not move cluster traffic to another interface permanently.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +30,11 @@ _CONNECT_TIMEOUT = 1.0
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
 """Name prefixes of the interfaces that serve containers and virtual machines."""
 CONFIRMATIONS = {"worker": 1, "manager": 5}
-"""How many checks in a row must confirm the new address before a node switches to it. An interface that has just come
-up has no address yet. Managers wait longer, because the other nodes must be reconfigured."""
+"""By node role: how many consecutive checks must find the new address before the node switches to it.
+
+A single check can mislead, because an interface that has just come up has no address yet. Managers need more
+checks, because their switch forces the other nodes to be reconfigured.
+"""
 
 
 def is_local_address(address: str) -> bool:

@@ -81,6 +81,7 @@ def generic_resource(text: str) -> GenericResource:
 def _is_dockers_socket(path: Path) -> bool:
     """Return whether `path` is the socket of a real Docker daemon.
 
-    A pyswarm manager's own socket does not count, because it disappears when the manager is demoted.
+    Returns False for the Engine API socket of a pyswarm manager, because that socket disappears when the manager is
+    demoted.
     """
     return path.is_socket() and path.resolve().parent != RUN_DIR

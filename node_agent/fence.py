@@ -1,10 +1,12 @@
 """Fencing: a node that has lost contact with the managers stops the tasks that will fail over to another node.
 
-This prevents split brain, in which two nodes write to copies of one volume. Another node takes over a volume when its
-home node has been down for the `failover` time. The managers count from when they mark the node down. The node counts
-from when it last heard from them, which is earlier: after half the time the agent stops the tasks gracefully. Shortly
-before the time is up, `node_agent.fence_watchdog` kills the remaining containers, so that fencing also works when the
-agent is stopped or hangs.
+This prevents split brain, in which two nodes write to replicas of one volume. Another node takes over a volume once
+the node that holds it has been down for the volume's `failover` time. The managers start that timer when they mark
+the node down. The node starts its own timer earlier, at its last contact with a manager:
+
+- After half of the `failover` time, the agent stops the tasks gracefully.
+- Shortly before the full time, `node_agent.fence_watchdog` kills the remaining containers, so that fencing also
+  works when the agent is stopped or hangs.
 """
 
 from __future__ import annotations
@@ -29,7 +31,9 @@ from pyswarm.objects import Task, TaskState, Volume, volume_name
 
 CHECK_PERIOD = 5.0
 STOP_AFTER, GRACE, KILL_AFTER = 0.5, 0.25, 0.9
-"""Fractions of `failover`: when the agent stops a task, the task's grace period, and when the watchdog kills it."""
+"""Fractions of a volume's `failover` time. Without contact with a manager, the agent stops the task after
+STOP_AFTER, with a grace period of GRACE, and the watchdog kills it after KILL_AFTER.
+"""
 
 
 class Fence:
@@ -78,8 +82,8 @@ class Fence:
                     await self._changed.wait()
 
     def check(self) -> None:
-        """Stop the tasks that may soon fail over to another node, and write the list of all tasks with
-        failover for the watchdog.
+        """Stop the tasks that may soon fail over to another node, and give the watchdog the list of all tasks that
+        mount a volume with `failover` set.
         """
         volumes = [volume for volume in self._volumes() if volume.spec.failover is not None]
         tasks = self._tasks() if volumes else {}

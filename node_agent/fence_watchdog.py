@@ -1,9 +1,9 @@
 """A watchdog process that enforces fencing when the agent cannot: `python -m node_agent.fence_watchdog DIRECTORY`.
 
-The agent may be stopped, hung or crashing while its containers keep running. So the agent lists in
-`fenced.json` the containers that must stop when contact with the managers is lost, and starts this process.
-It kills each listed container at its deadline, and exits when none is left. It imports almost nothing,
-because it stays in memory as long as such a container runs.
+The agent may be stopped, hung or crashing while its containers keep running. So the agent lists in `fenced.json`
+the containers that must stop when contact with the managers is lost, and starts the watchdog. The watchdog kills
+each listed container at its deadline, and exits when none is left. This module imports almost nothing, because the
+watchdog stays in memory for as long as a listed container runs.
 """
 
 from __future__ import annotations

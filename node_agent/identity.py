@@ -1,12 +1,14 @@
 """Certificate rotation: renews this node's certificate before it expires, and changes the node's role when it is
 promoted or demoted.
 
-A renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager certificate and
-starts a manager, which joins the others automatically. A demoted node stops its manager only after its node record
-shows that the manager was removed from Raft, because the others may need it until then.
+A renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager certificate
+and starts a manager process, which joins the other managers automatically. A demoted node keeps its manager process
+running until its node record shows that it was removed from Raft, because the other managers may need it until that
+removal.
 
-During a root CA rotation, the managers send the roots to trust, and the node record names the root that must sign this
-node's certificate."""
+During a root CA rotation, the managers send the root certificates to trust, and the node record names the root that
+must sign this node's certificate.
+"""
 
 from __future__ import annotations
 
@@ -46,10 +48,10 @@ class Identity:
         changed: Callable[[], None],
         clock: Clock,
     ) -> None:
-        """Create the manager of the node's identity.
+        """Set up the renewal of the node's certificate and the handling of role changes.
 
-        `config` returns the node's current settings, and `apply_role` stores a new role in them. `renew`
-        requests a certificate from the CA. `changed` is called after the certificate or the role has changed.
+        `config` returns the node's current settings, and `apply_role` stores a new role in them. `renew` requests a
+        certificate from the CA. `changed` is called after the certificate or the role has changed.
         """
         self._config = config
         self._apply_role = apply_role
@@ -185,14 +187,20 @@ class Identity:
 
 
 def wanted_role(node: Node | None, now: str) -> str:
-    """Return the role in the node record, except that a manager stays a manager while it is a Raft member."""
+    """Return the role that this node should have, which is the role in its node record.
+
+    The current role, `now`, is returned instead if there is no record yet, or if the node was demoted but is still
+    a Raft member.
+    """
     if node is None or (node.spec.role != "manager" and node.manager_status is not None):
         return now
     return node.spec.role
 
 
 def with_trust(description: NodeDescription, config: NodeConfig) -> NodeDescription:
-    """Return the description with the issuer of the node's current certificate and the root CAs that it trusts."""
+    """Return the node description with two things added: the issuer of the node's current certificate, and the root
+    CAs that the node trusts.
+    """
     roots, cert = config.cert("ca.pem"), config.cert("node.pem")
     return replace(
         description,
@@ -214,10 +222,13 @@ def _store_roots(config: NodeConfig, roots: bytes) -> str:
 
 
 async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeConfig]) -> None:
-    """Reconnect whenever this node's certificate or trusted roots differ from what it reported to the managers.
+    """Reconnect to the managers whenever this node's certificate or trusted root CAs differ from those that it last
+    reported.
 
-    A root CA rotation waits for that report. The comparison is with the reported values, not with those of the previous
-    check, because they may have changed and changed back in between."""
+    Reconnecting reports the current ones, and a root CA rotation waits for that report. Each check compares with
+    the reported values instead of the previous check's, because the values may have changed and changed back
+    between two checks.
+    """
     while True:
         await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))
         if session.reported is not None and with_trust(session.reported, config()) != session.reported:

@@ -151,7 +151,7 @@ class Launch:
     """Variables that override the image's and are overridden by the spec's (HOSTNAME, DOCKER_RESOURCE_*)."""
     cgroup_parent: str = "/pyswarm"
     user: tuple[int, int, tuple[int, ...]] = (0, 0, ())
-    """uid, gid, additional gids, resolved from the image's passwd and group by storage."""
+    """The uid, gid and additional gids. The storage layer resolves them from the image's passwd and group files."""
     home: str = "/root"
     joined: Mapping[str, Path] = field(default_factory=dict[str, Path])
     """Namespaces (`pid`, `ipc`, `uts`) of other containers that this one shares, by kind."""
@@ -203,8 +203,10 @@ class RuntimePort(Protocol):
         ...
 
     async def wait(self, task_id: str) -> Exit:
-        """Wait for the container to exit; return immediately if it already has. If conmon was killed, the exit code is
-        137 when the container is gone, and unknown otherwise."""
+        """Wait for the container to exit; return immediately if it already has.
+
+        If the container's monitor (conmon) was killed, the real exit code is unknown and is reported as 137.
+        """
         ...
 
     async def delete(self, task_id: str) -> None:
@@ -239,10 +241,13 @@ class RuntimePort(Protocol):
     async def attach(
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
-        """Attach to the streams of the container's main process, once it exists. The last event is `exit`.
+        """Attach to the streams of the container's main process, waiting for the container to be created if
+        necessary. The last event is `exit`.
 
-        Closing the iterator leaves the process running, and closes its stdin if that was opened for a single client and
-        `stdin` is True. Raises NotFound if the container does not appear in time."""
+        Closing the iterator leaves the process running. If `stdin` is True and the container's stdin was opened for
+        a single client (Docker's `StdinOnce`), it also closes that stdin. Raises NotFound if the container does not
+        appear in time.
+        """
         ...
 
     async def attached(self, task_id: str) -> None:
@@ -303,8 +308,11 @@ class StoragePort(Protocol):
         ...
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
-        """Unmount and remove what `prepare` created. The log and the files of a standalone container are kept until
-        `forget`."""
+        """Unmount and remove what `prepare` created.
+
+        The task's log is kept until `forget` is called. So is the writable layer, if `keep_layer` is true or the
+        layer belongs to a standalone container.
+        """
         ...
 
     async def forget(self, task_id: str) -> None:

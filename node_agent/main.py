@@ -450,7 +450,8 @@ class Agent:
             self._runtime.close()
 
     async def _sweep_trash(self) -> None:
-        """Periodically keep the volume trash within its limits.
+        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep it
+        within its limits.
 
         This runs more often than image garbage collection, so that space is freed from the trash first.
         """
@@ -473,15 +474,20 @@ class Agent:
                 log.warning("cannot free disk space: %s", error)
 
     async def _renew_wireguard_key(self, session: Session) -> None:
-        """Renew the WireGuard key when it is due, and report a new key or that WireGuard was installed or removed."""
+        """Renew the WireGuard key when it is due. Notify the managers when the key has changed, or WireGuard has
+        been installed or uninstalled.
+        """
         while True:
             await asyncio.sleep(WIREGUARD_PERIOD)
             if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
                 session.update_description()
 
     async def _follow_machine(self, session: Session) -> None:
-        """Report changes of the machine: devices, CPUs, memory and kernel features. The host name stays until the
-        agent restarts, because running tasks and placement constraints refer to it."""
+        """Report changes of the machine to the managers: devices, CPUs, memory and kernel features.
+
+        A new host name is not reported until the agent restarts, because running tasks and placement constraints
+        refer to the old one.
+        """
         while True:
             await asyncio.sleep(in_step(MACHINE_PERIOD))
             found = replace(

@@ -1,9 +1,11 @@
 """Transfers volumes and images directly between nodes, over one mutual TLS connection per transfer.
 
-A node listens only while it expects a transfer. Each connection begins with a header line that identifies the transfer.
-For a volume, the names of the deleted files follow, and then a tar archive, which ends with the TLS session (see
-`node_agent.volumes.copy`). For an image, see `node_agent.images.direct`. Threads copy the bytes between pipes and
-sockets. If the nodes cannot reach each other, the managers relay the data."""
+A node listens only while it expects a transfer. Each connection begins with a header line that identifies the
+transfer. For a volume, the header is followed by the names of the files that were deleted, and then by a tar
+archive that extends to the end of the TLS session (see `node_agent.volumes.copy`). For an image, see
+`node_agent.images.direct`. Threads copy the bytes between pipes and sockets. If the nodes cannot reach each other,
+the managers relay the data.
+"""
 
 from __future__ import annotations
 
@@ -35,15 +37,20 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 CONNECT_TIMEOUT = 1.0
-"""Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `RETRY_AFTER`
-seconds."""
+"""Seconds allowed for connecting to another node. After a failure, that node is not tried again for `RETRY_AFTER`
+seconds, so an unreachable node rarely causes this delay.
+"""
 RETRY_AFTER = 600.0
 EXPECT_TIMEOUT = 3.0
-"""Seconds that a sender may arrive before its transfer is expected: the manager instructs both nodes at once."""
+"""Seconds for which an incoming connection waits if this node has not yet been told to expect its transfer. The
+sender can be early because the manager instructs both nodes at the same time.
+"""
 MAX_CONNECTIONS = 16
 """Maximum number of concurrent connections."""
 ANY_NODE = "*"
-"""As `ExpectedTransfer.node`, lets any node of the cluster send the transfer. Its `number` must then be a secret."""
+"""A wildcard for `ExpectedTransfer.node` that accepts the transfer from any node of the cluster. With this
+wildcard, `ExpectedTransfer.number` must be kept secret.
+"""
 _BLOCK = 256 * 1024
 _PIPE = 1 << 20
 _SET_PIPE_SIZE = 1031

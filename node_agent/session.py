@@ -53,15 +53,17 @@ log = logging.getLogger(__name__)
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 8.0
 MIN_STABLE_SESSION = 1.0
-"""After a session that lasted this many seconds, the search for the leader starts again immediately. After a
-shorter one, the agent backs off.
+"""Seconds that a session must last to count as stable. When a stable session ends, the agent immediately searches
+for the leader again. When a shorter one ends, the agent backs off first.
 """
 STATUS_BATCH = 0.005
 """Seconds that a status report waits to be batched with others."""
 INTERMEDIATE_BATCH = 0.1
-"""Seconds that a report of a state before RUNNING waits to be batched, since such states are only displayed.
-Most tasks are running by then, so a start costs one report, one store write and one update of the nodes'
-network tables.
+"""Seconds for which the report of a task state before RUNNING is held back. Such states are only displayed, so the
+delay is harmless.
+
+Most tasks reach RUNNING within this time, so starting a task costs only one report, one store write and one update
+of the nodes' network tables.
 """
 STATS_PERIOD = 5.0
 RPC_TIMEOUT = 5.0
@@ -199,7 +201,9 @@ class Session:
         self._ending: asyncio.Event | None = None
         """Set this event to end the session that is open or being opened."""
         self.clock_offset = 0.0
-        """Lower bound, in seconds, on how far this machine's clock is ahead of the manager's (behind, if negative)."""
+        """The smallest difference between this machine's clock and the manager's that the last heartbeat proves, in
+        seconds. It is positive if this machine's clock is ahead, and negative if it is behind.
+        """
         self.reported: NodeDescription | None = None
         """The node description last reported in the current session."""
         self._shutting_down = False
@@ -243,11 +247,11 @@ class Session:
             backoff = min(backoff * 2, BACKOFF_MAX)
 
     def _candidate_addresses(self) -> list[str]:
-        """Return the manager addresses to try, in order: the list last received from the managers, then this
-        node's own manager.
+        """Return the manager addresses to try, in order: the list last received from the managers, then the manager
+        on this node, if there is one.
 
-        This node's own manager is added, also by its loopback address, because the other managers may not
-        know it yet and the machine may have lost its address temporarily.
+        The local manager is added because the other managers may not know about it yet. Its loopback address is
+        added too, because the machine may have lost its IP address temporarily.
         """
         _, own = self._manager_addresses()
         own_addresses = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
@@ -419,8 +423,9 @@ class Session:
     async def _send_heartbeats(self, stub: Stub, session: str, *, is_local: bool) -> None:
         """Send heartbeats to the manager.
 
-        If the manager is on this machine (`is_local`), align them with its own timers; otherwise add jitter, so
-        that the nodes do not all send at the same time.
+        If the manager is on this machine (`is_local`), the heartbeats are aligned with the manager's timers, so
+        that an idle machine wakes up less often. Otherwise they get jitter, so that the nodes do not all send at
+        the same time.
         """
         while True:
             period = self._period

@@ -1,8 +1,10 @@
 """Graceful shutdown of the machine: stops each container as its service specifies, and notifies the managers.
 
-In all other cases an exiting agent leaves its containers running. systemd would stop them itself, with SIGTERM
-regardless of their stop signal and with SIGKILL after its own timeout. So the agent asks systemd to wait (see
-`sd_notify(3)`), and systemd stops the agent before the remaining processes (`node_agent.runtime.cgroups`)."""
+An agent that exits for any other reason leaves its containers running. During a machine shutdown, systemd would
+stop such containers itself: with SIGTERM regardless of their stop signal, and with SIGKILL after systemd's own
+timeout. To prevent that, the agent asks systemd to wait (see `sd_notify(3)`) while it stops the containers. This
+works because systemd stops the agent before the remaining processes (`node_agent.runtime.cgroups`).
+"""
 
 from __future__ import annotations
 

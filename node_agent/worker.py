@@ -109,9 +109,13 @@ class Worker:
         self._shutting_down = False
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
-        """Set, and then replaced, each time the containers' networks have been updated."""
+        """Wakes its waiters each time the containers' networks have been updated: the event is set and then
+        replaced with a new one.
+        """
         self._task_removed = asyncio.Event()
-        """Set, and then replaced, whenever a task has been removed completely."""
+        """Wakes its waiters whenever a task has been removed completely: the event is set and then replaced with a
+        new one.
+        """
         self._group = asyncio.TaskGroup()
         self._running: set[asyncio.Task[None]] = set()
 
@@ -137,8 +141,10 @@ class Worker:
         await self._group.__aexit__(None, None, None)
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
-        """Return the current status of every task, sorted by id, for the start of a new session. A terminal status
-        whose cleanup is unfinished is left out and reported later."""
+        """Return the current status of every task, sorted by id, for the start of a new session.
+
+        A task that has ended but is still being cleaned up is left out; its status is reported later.
+        """
         return [
             TaskStatusUpdate(task_id=supervisor.id, status=supervisor.status)
             for _, supervisor in sorted(self._supervisors.items())
@@ -328,8 +334,8 @@ class Worker:
     def _assign(self, task: Task) -> None:
         """Add an assigned task, or update a known one.
 
-        A new task is started by `apply` after the network is updated; if that call is interrupted, the next
-        call starts it.
+        This does not start a new task: `apply` does that after it has updated the network. If that `apply` call is
+        interrupted, the next one starts the task.
         """
         supervisor = self._supervisors.get(task.id)
         if supervisor is None:
@@ -443,7 +449,9 @@ class Worker:
         self._leftovers.clear()
 
     def _owner(self, mode: str) -> Supervisor:
-        """Return the supervisor of the task whose namespace `mode` refers to. See `Dependencies.owner`."""
+        """Return the supervisor of the running task that a namespace mode such as `service:db` or `container:NAME`
+        refers to. See `Dependencies.owner`.
+        """
         kind, _, name = mode.partition(":")
         for _, supervisor in sorted(self._supervisors.items()):
             task = supervisor.task

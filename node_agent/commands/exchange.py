@@ -58,9 +58,9 @@ class Exchange:
         raise Unavailable("the image transfer from the other node was interrupted")
 
     async def messages(self) -> AsyncGenerator[bytes]:
-        """Yield the command's input messages unchanged.
+        """Yield the command's input messages one by one, until the reader stops iterating.
 
-        Raises Unavailable if the input stream ends while another message is awaited.
+        Raises Unavailable if the input stream ends while the reader is waiting for another message.
         """
         async for piece in self._more:
             if piece.eof:

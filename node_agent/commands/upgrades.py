@@ -25,7 +25,7 @@ START_TIMEOUT = 30.0
 
 
 class Upgrades:
-    """Handles a node's upgrades. All their files are in the `program` subdirectory of its state directory."""
+    """Handles a node's upgrades. The upgrade files are kept in `program/` under the node's state directory."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
@@ -77,15 +77,16 @@ class Upgrades:
             raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")
 
     def check(self, names: Sequence[str]) -> None:
-        """Handle `node.upgrade` with `dry`: raise Invalid unless the uploaded packages can be installed."""
+        """Handle a dry run of `node.upgrade`: raise Invalid unless the uploaded packages can be installed."""
         try:
             installing.check(packing.matching_packages(self._packages(names), packing.installed()))
         except (installing.Failure, packing.Unpackable) as error:
             raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
 
     def start(self, names: Sequence[str], timeout: float) -> None:
-        """Handle `node.upgrade`: start the installer, and return once it runs independently. It will stop this
-        agent."""
+        """Handle `node.upgrade`: start the installer as an independent process, and return once it is running. The
+        installer will later stop this agent.
+        """
         if (
             installing.read(self._directory).phase in ("installing", "trying")
             and self._installer_is_running()

@@ -1,8 +1,10 @@
 """Keeps the Docker socket working in containers when the process that serves it restarts.
 
-A bind mount refers to the socket that existed when the container started. A restarted manager, or a worker's agent,
-listens on a new socket with the same name. Without a remount, a proxy that watches the cluster would silently stop
-receiving events."""
+A bind mount refers to the socket file that existed when the container started. After a restart, the serving process
+(the manager, or the agent on a worker) listens on a new socket file with the same name. Without a remount, a
+container that watches the cluster through the socket, such as a reverse proxy, would silently stop receiving
+events.
+"""
 
 from __future__ import annotations
 

@@ -25,8 +25,8 @@ CLOCK_SKEW_WARNING = 2.0
 """A node's clock is reported as a problem if it differs from the managers' clock by this many seconds."""
 CLOCK_SKEW_ERROR = 60.0
 RENEWAL_LATE = 7 * 86_400.0
-"""A long-lived certificate with fewer than this many seconds left is reported, because it should have been
-renewed much earlier.
+"""A long-lived certificate is reported as a problem if it expires in fewer than this many seconds, because it
+should have been renewed much earlier.
 """
 FULL_STORE = 0.8
 SLOW_WRITES = 0.05

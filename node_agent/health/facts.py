@@ -88,8 +88,11 @@ def gather(
     *,
     resolving: bool = False,
 ) -> MachineState:
-    """Gather all facts. `others` are the connections to test, and `resolving` also queries the nameservers. Takes
-    seconds if some of them do not answer."""
+    """Gather all facts about this machine's health.
+
+    `others` are the connections to other machines to test. If `resolving` is true, the nameservers are tested too.
+    Takes seconds if a machine or nameserver does not answer.
+    """
     nameservers = _nameservers()
     with ThreadPoolExecutor(max_workers=32) as pool:
         connections = list(pool.map(_test_connection, others))

@@ -16,12 +16,13 @@ from pyswarm.objects import Finding
 
 HEALTHY_PERIOD = 3600.0
 UNHEALTHY_PERIOD = 60.0
-"""Seconds between full health checks, for a node without problems and for one with problems. A full check
-starts a dozen programs.
+"""Seconds between full health checks: HEALTHY_PERIOD on a node without problems, UNHEALTHY_PERIOD on a node with
+problems. A full check starts a dozen programs.
 """
 CHEAP_CHECKS = ("disk", "memory", "certificate")
-"""The checks that are cheap to run. Only their findings keep new tasks off a node, because a node that
-already runs containers cannot have the other severe problems.
+"""The health checks that are cheap to run. Only these checks can keep new tasks off the node: the problems that
+other checks find are reported as warnings, because a node that already runs containers cannot have their severe
+forms.
 """
 
 

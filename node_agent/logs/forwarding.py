@@ -1,7 +1,9 @@
-"""Forwards container logs to the log servers in their specs.
+"""Forwards a container's log to a log server if its log driver is `syslog`, `journald`, `gelf` or `fluentd`.
 
-The log is still stored on the node, so an unreachable server only causes a delay: it receives the lines when it is
-back, unless they were rotated away. The forwarded position is saved next to the log, for a restarted agent."""
+The log is still stored on the node, so an unreachable server only causes a delay: the server receives the lines
+when it is back, unless log rotation has deleted them. The position up to which the log was forwarded is saved next
+to the log, so that a restarted agent can resume there.
+"""
 
 from __future__ import annotations
 
@@ -95,9 +97,11 @@ class Forwarder:
 
 
 def _read(mark: Path) -> tuple[Mark, Mark]:
-    """Read the saved forwarding position: the last log record that was sent, and the record after which
-    reading resumes. The second is earlier if stdout or stderr had an unfinished line while the other stream
-    continued.
+    """Read the saved forwarding position as two log records: the last one that was sent, and the one after which
+    reading resumes.
+
+    Reading resumes before the last sent record if one stream (stdout or stderr) had an unfinished, unsent line
+    while lines of the other stream were sent.
     """
     try:
         numbers = [int(word) for word in mark.read_text().split()]
@@ -134,8 +138,10 @@ def origin(task: Task, node: Node) -> Origin:
 
 
 def _selected(values: Mapping[str, str], options: Mapping[str, str], option: str) -> dict[str, str]:
-    """Select the labels or environment variables to send with log messages: those named in the log option
-    `option`, or matched by `OPTION-regex`.
+    """Select the labels or environment variables to send with log messages.
+
+    `option` is `labels` or `env`. The log option of that name lists the names to select, and the log option
+    `labels-regex` or `env-regex` selects further names by pattern.
     """
     names = {name.strip() for name in options.get(option, "").split(",")}
     pattern = options.get(f"{option}-regex", "")

@@ -1,7 +1,8 @@
-"""Joins the pieces in which conmon records a container's output into the messages that log servers get.
+"""Reassembles a container's output into whole lines, which are sent to log servers as one message each.
 
-conmon ends a record wherever one of its reads ends, also in the middle of a short line. Like Docker, this
-module joins each stream's pieces up to the newline, and splits only lines of more than 16 KiB.
+conmon, the container's monitor, writes one log record per read, so a record can end in the middle of even a short
+line. Like Docker, this module joins each stream's records up to the newline, and splits only lines of more than 16
+KiB.
 """
 
 from __future__ import annotations

@@ -145,9 +145,12 @@ def _line(descriptor: int, start: int, end: int) -> bytes:
 def tail_start(
     files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0
 ) -> tuple[int, int]:
-    """Return (index into `files`, offset) of the start of the last `count` lines of these streams, up to `until` (in
-    nanoseconds; 0 for no limit). The pieces of a long line count once, and a stream's unfinished last line counts
-    too."""
+    """Find where the last `count` lines of these streams start, and return that position as (index into `files`,
+    offset).
+
+    Lines newer than `until` (in nanoseconds; 0 for no limit) are ignored. A long line that is stored in several
+    pieces counts as one line, and so does a stream's unfinished last line.
+    """
     last = len(files) - 1
     seen: set[bytes] = set()
     for index in range(last, -1, -1):
@@ -342,8 +345,11 @@ class Logs:
                 self._inotify = None
 
     def _is_complete(self, task_id: str) -> bool:
-        """Return whether the log is complete: the exit code was written (which happens after the last line), or the
-        container or its monitor is gone. A restart does not complete it."""
+        """Return whether no more lines will be written to the task's log.
+
+        That is the case once the exit code has been written (which happens after the last line), or the container
+        or its monitor is gone. Returns False while the task's process is being restarted.
+        """
         if self._paths.restarting(task_id).exists():
             return False
         if (self._paths.run / "exits" / task_id).exists():
@@ -359,8 +365,11 @@ class Logs:
     # ------------------------------------------------------------------------------------ rotation
 
     def rotate(self, task_id: str, limit: Limits) -> bool:
-        """Rotate a running container's log if it exceeds the limit, and return whether it was rotated. Otherwise this
-        costs one stat(2). It also completes an interrupted rotation."""
+        """Rotate a running container's log if it exceeds the size limit, and return whether it was rotated.
+
+        For a log below the limit, the call costs only one stat(2). If an earlier rotation was interrupted, this
+        call completes it.
+        """
         path = self._paths.log(task_id)
         control = self._paths.task_run(task_id) / "bundle" / "ctl"
         try:
@@ -380,10 +389,11 @@ class _LineFilter:
     """Filters log lines by stream and time."""
 
     def __init__(self, wanted: LogSelection, written: float) -> None:
-        """Create the filter. `written` is the log's modification time.
+        """Create the filter. `written` is the log file's modification time.
 
-        If it is not after `until`, a line newer than `until` means that the clock was set back, so matching
-        lines may still follow.
+        Normally the filter stops at the first line that is newer than `wanted.until`. But if the file was last
+        modified at or before `until`, such a line shows that the clock was set back, so the filter keeps looking
+        for matching lines.
         """
         self._in_order = written > wanted.until
         self._streams = wanted.streams

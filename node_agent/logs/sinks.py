@@ -1,6 +1,8 @@
-"""Sends log lines to syslog, journald, Graylog (GELF) and fluentd, each in its own format.
+"""Implements the log drivers that send log lines to a server: `syslog`, `journald`, `gelf` (Graylog) and `fluentd`.
 
-The formatting functions are pure, and a `Sink` holds the connection. Sinks block, so use them from a worker thread."""
+Each log driver has its own message format. The formatting functions are pure, and a `Sink` holds the connection.
+Sinks block, so use them from a worker thread.
+"""
 
 from __future__ import annotations
 
@@ -140,8 +142,8 @@ def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
 
 
 def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> str:
-    """Format a log line as a syslog message: RFC 3164, RFC 5424 with seconds or microseconds, or by default
-    the format of syslog(3). The default format has no host name, which journald would mistake for the tag.
+    """Format a log line as a syslog message: RFC 3164, RFC 5424 with seconds or microseconds, or by default the
+    format of syslog(3). The default format omits the host name, because journald would mistake it for the tag.
     """
     priority = f"<{facility * 8 + _LEVELS[line.stream]}>"
     timestamp = datetime.fromtimestamp(line.nanos / 1e9, UTC)

@@ -53,11 +53,11 @@ class Conntrack:
     def connections(
         self, protocols: Collection[int], family: int = socket.AF_INET, answers_from: str = ""
     ) -> list[Connection]:
-        """Return the tracked connections of these protocols. With `answers_from`, return only those whose
-        replies come from that IPv4 address.
+        """Return the tracked connections of these protocols. With `answers_from`, return only those whose replies
+        come from that IPv4 address.
 
-        Linux 5.8 and later apply one of the two filters in the kernel. The kernel's address filter is not
-        used for IPv6, where it wrongly drops the matching entries.
+        On Linux 5.8 and later, the kernel filters either by address or by protocol, and the rest is filtered here.
+        The kernel's address filter is not used for IPv6, where it wrongly drops the matching entries.
         """
         head = struct.pack("=BBH", family, 0, 0)
         wanted = flags = b""

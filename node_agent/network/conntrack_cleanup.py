@@ -68,11 +68,11 @@ class StaleConnections:
         return bool(self._targets or self._ports or self._gone)
 
     def note(self, old: Plans, new: Plans) -> None:
-        """Record which connections a change of the plans makes stale.
+        """Record which connections become stale when the network plans change from `old` to `new`.
 
-        For UDP, these are the connections to every removed backend, because their clients cannot notice the
-        removal. For TCP, they are only the connections to tasks that are gone, because a stopping task closes
-        its connections itself.
+        A UDP connection is stale as soon as its backend is taken out of load balancing, because the client cannot
+        notice that. A TCP connection is stale only once its task is gone, because a stopping task closes its
+        connections itself.
         """
         self._targets.update(_changed_targets(old, new))
         before, after = _host_ports(old.ports), _host_ports(new.ports)
@@ -138,7 +138,9 @@ def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[
 
 
 def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Connection) -> bool:
-    """Return whether the connection goes to a changed address and its backend is no longer valid."""
+    """Return whether the connection's destination is in `targets`, but its backend is not among the valid backends
+    listed there.
+    """
     for key in ((connection.destination, connection.destination_port), (connection.destination, 0)):
         if key in targets:
             return connection.answers_from not in targets[key]

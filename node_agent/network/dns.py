@@ -1,9 +1,15 @@
-"""The embedded DNS server at 127.0.0.11 in each task. It resolves the names of the task's networks from memory and
-forwards all others.
+"""The embedded DNS server at 127.0.0.11 in each task. It resolves the names on the task's networks from memory and
+forwards all other queries.
 
-Its sockets are opened inside the task's namespace and served by the agent's event loop. Forwarded queries are sent from
-the host's namespace, so a resolver on the host's loopback works too. Messages follow RFC 1035, 2181, 6891 (EDNS) and
-7766 (TCP). They are encoded without a library, so that a local answer takes only tens of microseconds."""
+A service's name resolves to its VIP, or in the `dnsrr` endpoint mode (DNS round robin) to the addresses of its
+healthy tasks. `plan.service_names` builds these records, and this module rotates the addresses from one answer to
+the next.
+
+The server's sockets are opened inside the task's network namespace and served by the agent's event loop. Queries to
+the host's name servers are sent from the host's namespace, so a resolver on the host's loopback works too. Messages
+follow RFC 1035, 2181, 6891 (EDNS) and 7766 (TCP). They are encoded without a library, so that a local answer takes
+only tens of microseconds.
+"""
 
 from __future__ import annotations
 
@@ -224,8 +230,10 @@ class Client:
     upstream: tuple[str, ...] = ()
     """The upstream servers for external names. If it is empty, queries for external names get SERVFAIL."""
     netns: Path | None = None
-    """The namespace from which the task's own DNS servers are queried, so that they can be containers on its networks.
-    Loopback servers and the host's servers are queried from the host's namespace."""
+    """The task's network namespace. The DNS servers in the task's spec are queried from there, so that those
+    servers can be containers on the task's networks. Loopback servers and the host's servers are queried from the
+    host's namespace.
+    """
     udp: socket.socket | None = None
     tcp: socket.socket | None = None
     connections: int = 0
@@ -249,11 +257,12 @@ class CachedAnswer(NamedTuple):
 
 
 def open_sockets() -> Sockets:
-    """Open the resolver's UDP and TCP sockets in the calling thread's namespace. `resolver_rules` redirect
-    127.0.0.11:53 to their port, which leaves port 53 free for the task.
+    """Open the resolver's UDP and TCP sockets in the calling thread's network namespace.
 
-    The loopback must already be up. If bound earlier with IP_FREEBIND, the UDP socket would reply from 127.0.0.1, which
-    stub resolvers with a connected socket ignore."""
+    They are bound to RESOLVER_PORT, which leaves port 53 free for the task; `resolver_rules` redirects
+    127.0.0.11:53 to them. The loopback interface must already be up. A UDP socket that was bound while it is down
+    (with IP_FREEBIND) would reply from 127.0.0.1, and stub resolvers with a connected socket ignore such replies.
+    """
     opened: list[socket.socket] = []
     try:
         for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
@@ -463,10 +472,11 @@ HOST = "host"
 
 
 def upstream(own: Sequence[str], *, forwards: bool) -> tuple[str, ...]:
-    """Return the upstream DNS servers for a task whose spec lists the servers `own`.
+    """Return the upstream DNS servers for a task. `own` are the DNS servers in the task's spec.
 
-    A task with only internal networks (`forwards` is false) may still use servers on those networks, because
-    they are queried from its own namespace. Loopback servers are dropped for such a task.
+    `forwards` is false for a task that has only internal networks. Such a task gets neither the host's servers nor
+    loopback servers. It keeps its other `own` servers, because they are queried from the task's namespace and may
+    be on its internal networks.
     """
     if forwards:
         return tuple(own) or (HOST,)

@@ -117,14 +117,15 @@ class Fabric:
         self._lock = threading.Lock()
         self._stale = StaleConnections()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
-        """The kernel's listing of the nftables tables of the overlay namespace and the host, if it is known
-        to match the last write.
+        """The kernel's listings of pyswarm's nftables tables in the overlay namespace and on the host. None unless
+        the listings are known to match the rules that were last written.
         """
         self._state: Plans | None = None
         """The plans that were last applied to the kernel; None until the first `change`."""
         self._in_sync = False
-        """Whether the kernel is known to match `_state`. It is false after a takeover or a partly failed change; the
-        next change then reads the kernel's state first."""
+        """Whether the kernel is known to match `_state`. It is false after an agent restart or a partly failed
+        change, which makes the next change read the kernel's state first.
+        """
         self._handles: _NamespaceHandles | None = None
         self._out: HostSide | None = None
 
@@ -199,7 +200,7 @@ class Fabric:
     def probe_endpoint(self, number: int) -> LocalEndpoint:
         """Return this node's VXLAN address, port and MTU for the connectivity test of `pyswarm doctor --all`.
 
-        `number` tells the nodes of one test apart (see `network.probe`).
+        `number` identifies this node among the nodes that take part in the test (see `network.probe`).
         """
         return LocalEndpoint(number, self.node.addr, self._port, self.node.underlay_mtu)
 
@@ -455,8 +456,8 @@ class Fabric:
     ) -> Sequence[str]:
         """Make one network's kernel state match its plan.
 
-        The VXLAN device is recreated if its MAC shows that the node's address has changed, or its name shows
-        that encryption was switched.
+        The VXLAN device is recreated if its MAC or its name differs from the plan. The MAC changes with the node's
+        address, and the name changes when encryption is turned on or off.
         """
         route = self._open_handles.route
         vxlan = links.get(plan.vxlan_index) if plan.vxlan else None
@@ -584,7 +585,9 @@ class Fabric:
         namespaces.run_in(path, connect)
 
     def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
-        """Return resolver sockets for a namespace that an earlier attach completed, or None if it is incomplete."""
+        """Reopen the DNS resolver's sockets in a task's network namespace that an earlier `attach` created. Returns
+        None if that call did not finish configuring the namespace.
+        """
 
         def reopen_if_complete() -> dns.Sockets | None:
             with contextlib.closing(netlink.Socket()) as inner:

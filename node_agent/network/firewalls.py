@@ -1,7 +1,8 @@
-"""Opens other firewalls that would block forwarded container traffic.
+"""Adds accept rules to the host's other firewalls (iptables, firewalld), which would otherwise block forwarded
+container traffic.
 
-A packet must pass every nftables table, so an accept rule in pyswarm's table cannot override a drop in
-another. The rule has to be added to the other table.
+A packet must pass every nftables table, so an accept rule in pyswarm's table cannot override a drop in another
+table. The rule has to be added to that other table.
 """
 
 from __future__ import annotations
@@ -56,8 +57,11 @@ def leave(rules: nft.Nft, link: str) -> None:
 
 
 def _in_zone(rules: nft.Nft, link: str) -> bool:
-    """Return whether the link is in a firewalld zone. Since 2.2 firewalld owns its table (`NftablesTableOwner`), so
-    changes must go through `firewall-cmd`."""
+    """Return whether the link is in a firewalld zone.
+
+    Zones are used because, since version 2.2, firewalld locks its nftables table against other programs
+    (`NftablesTableOwner`), so changes must go through `firewall-cmd`.
+    """
     return any(f'"{link}"' in line for line in rules.listing(_FIREWALLD))
 
 

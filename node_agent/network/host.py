@@ -25,9 +25,9 @@ tasks that all talk to each other. These values are Docker Swarm's."""
 def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
     """Load the kernel module br_netfilter, the only needed module that is not loaded automatically.
 
-    If loading fails, the next sysctl write in the overlay namespace reports it. The module turns on filtering
-    for the host's own bridges, where a host firewall would cut off virtual machines, so that filtering is
-    turned off again.
+    A failure is not raised here; the next sysctl write in the overlay namespace reports it. Loading the module also
+    subjects the host's own bridges to the host's firewall, which could cut off virtual machines. This function
+    turns that side effect off again.
     """
     if bridge.exists():
         return
@@ -121,9 +121,9 @@ class Forwarding:
         return ()
 
     def needed_by_new_interface(self, links: Iterable[Link]) -> bool:
-        """Return whether a bridge or VPN interface was added to the machine after pyswarm enabled forwarding.
+        """Return whether a bridge or VPN interface was added to the machine after pyswarm enabled IP forwarding.
 
-        Its owner, such as Docker, found forwarding enabled and relies on it.
+        The program that added the interface, such as Docker, found forwarding already enabled and now relies on it.
         """
         earlier = {name for pair in self.blocked_pairs for name in pair.split('"')[1::2]}
         return bool(earlier) and any(
@@ -153,8 +153,11 @@ class Forwarding:
 
 
 def _pairs(links: Iterable[Link]) -> list[str]:
-    """Return every pair of links except a bridge with itself, because with br_netfilter, bridged traffic counts as
-    forwarded."""
+    """Return the pairs of host interfaces between which forwarding is to be blocked, in nftables syntax.
+
+    These are all pairs except a bridge with itself: with br_netfilter, traffic within a bridge is treated as
+    forwarded, and must not be blocked.
+    """
     found = sorted((link for link in links if link.name != "lo"), key=lambda link: link.name)
     return [
         f'"{one.name}" . "{other.name}"'

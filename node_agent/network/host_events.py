@@ -57,9 +57,10 @@ async def watch_links(events: socket.socket, changed: Callable[[], None]) -> Non
 
 
 def _is_own(generation: bytes) -> bool:
-    """Return whether this process committed an nftables transaction.
+    """Return whether the nftables transaction in this notification was committed by this process.
 
-    In a PID namespace the process ids do not match, which only causes one needless check of the rules.
+    Inside a PID namespace the process ids do not match, so the result is wrongly False. That only causes one
+    needless check of the rules.
     """
     thread = dict(netlink.attrs(generation, _NFGENMSG_SIZE)).get(_GENERATION_THREAD)
     return thread is not None and Path(f"/proc/self/task/{struct.unpack('!I', thread)[0]}").exists()

@@ -47,9 +47,11 @@ def bridge(name: str, *, index: int, mac: str, mtu: int) -> Message:
 
 
 _OUTER_PORTS = 49152, 49152 + 256
-"""The source port range of VXLAN packets; each inner connection uses one port. It is large enough to spread traffic
-over queues and paths. With the full range, each overlay connection would add two entries to the host's limited
-conntrack table."""
+"""The UDP source port range of VXLAN packets. Each connection on an overlay network uses one of these ports.
+
+The range is large enough to spread traffic over network card queues and network paths. It is not the full range,
+because then each overlay connection would add two entries to the host's limited conntrack table.
+"""
 
 
 def vxlan(
@@ -129,11 +131,11 @@ NEW_LAN_LINK = "pyswarm-new-lan"
 
 
 def lan_link(*, kind: str, mode: int, parent: int, netns: int, mac: str = "") -> Message:
-    """Create a macvlan or ipvlan link on `parent`, a link of the socket's namespace. It appears in `netns`, down, as
-    `NEW_LAN_LINK`. An ipvlan link has its parent's MAC.
+    """Create a macvlan or ipvlan link on `parent`, a link in the netlink socket's namespace.
 
-    The final name and index cannot be given here: Linux 6.12 and older look them up in the socket's namespace, and
-    refuse `eth0` or index 2 because the machine has those.
+    The new link appears in the namespace `netns`, down and with the temporary name `NEW_LAN_LINK`. An ipvlan link
+    has its parent's MAC. The final name and index cannot be set here: Linux 6.12 and older check them against the
+    socket's namespace, and refuse `eth0` or index 2 because the host already uses those.
     """
     data = attr(1, u32(mode) if kind == "macvlan" else struct.pack("=H", mode))
     body = attr(3, name_bytes(NEW_LAN_LINK)) + attr(5, u32(parent)) + attr(28, u32(netns))
@@ -149,8 +151,11 @@ def link_rename(index: int, name: str) -> Message:
 
 
 def hairpin(name: str) -> Message:
-    """Enable hairpin mode on a bridge port. A task needs it when its own VIP routes back to it, because br_netfilter
-    bridges translated packets."""
+    """Enable hairpin mode on a bridge port, so that packets can leave through the port on which they arrived.
+
+    This is needed when a task connects to its own service's VIP and is itself chosen as the backend, because
+    br_netfilter bridges the translated packets.
+    """
     body = attr(3, name_bytes(name)) + attr(18, attr(4, b"bridge") + attr(5, attr(4, b"\1")))
     return _new_link(body, up=True, description=f"hairpin mode of {name}", create=False)
 

@@ -82,8 +82,9 @@ class NetworkManager:
     ) -> None:
         """Create the network manager.
 
-        `repair_interval` is the number of seconds between checks of the kernel's state for drift. Changes to
-        the machine's firewall and interfaces are handled as they happen. An interval of 0 turns both off.
+        `repair_interval` is the number of seconds between checks of the kernel's state for drift. In addition,
+        changes to the machine's firewall and interfaces are watched and handled as they happen. An interval of 0
+        disables both the periodic checks and the watching.
         """
         self._paths = paths
         self._directory = paths.run / "network"
@@ -399,7 +400,9 @@ class NetworkManager:
         }
 
     async def _flush(self) -> None:
-        """Delete stale conntrack entries now, and after further changes at most every 100 ms."""
+        """Delete stale conntrack entries immediately, and repeat at most every 100 ms for as long as network
+        changes make further entries stale.
+        """
         while self._fabric.has_stale:
             try:
                 await asyncio.to_thread(self._fabric.flush)
@@ -410,8 +413,8 @@ class NetworkManager:
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
         """Resume DNS for the tasks that a previous agent attached, and remove orphaned namespaces.
 
-        If the previous agent is still exiting and holds a resolver's address, this is retried when the next
-        network tables arrive.
+        If the previous agent is still exiting and has a task's DNS socket bound, resuming DNS for that task is
+        retried when the next network tables arrive.
         """
         complete = True
         for task_id in await self.known():

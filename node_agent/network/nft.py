@@ -32,17 +32,20 @@ _RESET_CHAIN = f"""  chain prompts {{
 
 
 def fabric_base(node: Node) -> str:
-    """Return the static part of the overlay namespace's nftables table. pyswarm owns the whole table, so it
-    is always written in full.
+    """Return the static part of the overlay namespace's nftables table. pyswarm owns the whole table, so it is
+    always written in full.
 
-    Invariants: nothing is forwarded between bridges, or between tasks on the ingress network. Only
-    non-internal networks, and tasks whose only network is ingress, may send out through the transit (the veth
-    pair to the host). Only connections to a published port may come in through it. An external client whose
-    address is in its target's subnet is masqueraded as the bridge, because it could not be answered
-    otherwise.
+    The rules ensure the following, where the transit is the veth pair that leads to the host:
 
-    A network's gateway address leads to the host, as with Docker's bridges. The rules that most packets match
-    come first, because every earlier rule lowers the request rate of a keep-alive connection.
+    - Nothing is forwarded between bridges, or between tasks on the ingress network.
+    - Only non-internal networks, and tasks whose only network is ingress, may send out through the transit.
+    - Only connections to a published port may come in through the transit.
+    - If an external client's address lies in the subnet of the task that it connects to, it is masqueraded as the
+      bridge's address, because the task's replies would not reach the client otherwise.
+    - A network's gateway address leads to the host, as with Docker's bridges.
+
+    The rules that most packets match come first, because each rule that a packet has to pass lowers the request
+    rate of a keep-alive connection.
     """
     from_proxy = f"oifname @ingress ct original ip daddr {node.proxy_address}"
     return f"""
@@ -109,8 +112,8 @@ table ip {FABRIC_TABLE} {{
 def fabric6_base() -> str:
     """Return the static part of the overlay namespace's IPv6 nftables table.
 
-    The ingress network has no IPv6, so external connections reach only local tasks. ICMPv6 redirects are
-    dropped, because there is no shorter route.
+    The ingress network has no IPv6, so these rules forward external connections only to tasks on this node.
+    Outgoing ICMPv6 redirects are dropped, because there is never a shorter route to redirect a task to.
     """
     return f"""
 table ip6 {FABRIC_TABLE} {{
@@ -171,12 +174,13 @@ def reject_chain_commands(family_table: str, was: bool, now: bool) -> str:
 
 
 def host_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
-    """Return the static part of the host's nftables table. `transit` is the host's end of the veth pair to
-    the overlay namespace.
+    """Return the static part of the host's nftables table. `transit` is the host's end of the veth pair to the
+    overlay namespace.
 
-    Connections from the host itself are masqueraded as that interface's address (127.0.0.1 could not be
-    answered); all others keep their source address. Outbound traffic from the overlay namespace is
-    masqueraded as the host. Nothing is forwarded between the `closed` pairs of interfaces.
+    Connections from the host itself to a published port are masqueraded as the address of `transit`, because a task
+    could not reply to 127.0.0.1. Connections from other clients keep their source address. Outbound traffic from
+    the overlay namespace is masqueraded as the host. Nothing is forwarded between the pairs of interfaces in
+    `closed`.
     """
     return f"""
 table ip {table} {{

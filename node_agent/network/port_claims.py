@@ -85,8 +85,9 @@ class PortClaims:
         return tuple(bound)
 
     def hold(self, wanted: Iterable[PortConfig]) -> None:
-        """Keep every published port bound, so that no other program binds a port whose traffic it would never
-        receive."""
+        """Keep a socket bound to every published port, so that no other program can bind the port. Such a program
+        would never receive any traffic, because the nftables rules forward it to the tasks.
+        """
         keys = {_key(port): port for port in wanted}
         self.release(frozenset(keys))
         self._not_held &= keys.keys()

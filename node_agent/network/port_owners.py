@@ -19,7 +19,7 @@ def sockets(port: PortConfig) -> list[str]:
 
 
 def listeners(protocol: str) -> dict[int, list[str]]:
-    """Return `sockets` for every port of a protocol."""
+    """Return the inodes of all listening sockets of a protocol, by port number."""
     found: dict[int, list[str]] = {}
     for family in ("", "6"):
         with suppress(OSError):

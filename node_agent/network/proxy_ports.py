@@ -1,4 +1,6 @@
-"""Keeps the proxy's private ports in a file, because the proxy keeps using them while the agent restarts."""
+"""Stores in a file the local ports through which the HTTP proxy reaches tasks (see `plan.proxy_ports`), because the
+proxy keeps using those ports while the agent restarts.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,9 @@ class ProxyPorts:
             }
 
     def assign(self, endpoints: Collection[Endpoint]) -> None:
-        """Give exactly these endpoints a private port."""
+        """Give each of these task endpoints a local port for the HTTP proxy to connect to, and release the ports of
+        all other endpoints.
+        """
         ports = assign(self.ports, endpoints)
         if not ports:
             self._path.unlink(missing_ok=True)

@@ -1,8 +1,10 @@
-"""Accepts IPv6 clients of published ports and proxies them to the IPv4 rules.
+"""Accepts IPv6 connections to published ports and proxies them over IPv4, where the nftables rules forward them to
+a task.
 
-Every task has an IPv4 address, and many servers listen only on that. Traffic to `[::]:PORT` that nftables does not
-route to an IPv6 server is therefore proxied, as with Docker's userland proxy. The container sees the node as the
-client, and these connections close when the agent stops."""
+Every task has an IPv4 address, and many servers listen only on IPv4. So traffic to `[::]:PORT` is proxied, as with
+Docker's userland proxy, unless nftables routes it directly to a task that listens on IPv6. For a proxied
+connection, the container sees the node as the client, and the connection closes when the agent stops.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
-"""Resets connections whose server is gone. Their clients would otherwise wait until they time out, or forever.
+"""Resets TCP connections whose server is gone. Their clients would otherwise wait until they time out, or forever.
 
-A reset needs the connection's sequence numbers, which the kernel does not expose. So the client is sent a SYN from the
-server's address. It replies with an ACK of the next sequence number that it expects (RFC 5961, 4.2), and the receiver,
-which has no such connection, responds with a valid RST. Calls block for one system call."""
+A reset needs the connection's sequence numbers, which the kernel does not expose. So this module sends the client a
+SYN from the server's address. The client replies with an ACK that carries the next sequence number it expects (RFC
+5961, 4.2). The network stack that receives this ACK has no such connection, and responds with a valid RST.
+
+Each call blocks only for one system call.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,11 @@ import struct
 from node_agent.network.netlink import family_of
 
 MARK = 0x707377
-"""The firewall mark that exempts the reset packets from connection tracking, which would otherwise see a new
-connection in the opposite direction. Other marks are nodes' IPv4 addresses; this one is in 0.0.0.0/8, so it
-cannot collide with them.
+"""The firewall mark that exempts the SYN packets of this module from connection tracking, which would otherwise
+record them as new connections in the opposite direction.
+
+pyswarm also uses nodes' IPv4 addresses as marks. Read as an address, this mark lies in 0.0.0.0/8, so it cannot
+collide with those.
 """
 _SO_MARK = 36
 _SYN = 0x02

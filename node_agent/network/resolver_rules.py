@@ -16,12 +16,15 @@ _SOURCE, _DESTINATION = (12, 0), (16, 2)
 
 
 def resolver_rules(address: str, port: int) -> tuple[Message, ...]:
-    """Return the nftables messages that redirect port 53 of a loopback address to `port`, and replies back, without
-    connection tracking. A task's own DNS server can therefore bind port 53 on all addresses.
+    """Return the netlink messages for nftables rules that redirect port 53 of the loopback `address` to `port`, and
+    rewrite the replies back. This leaves port 53 free, so a DNS server in the task can bind it on all addresses.
 
-    They are encoded directly (nf_tables.h), because the bytes are the same for every task and, unlike libnftables, this
-    is thread-safe. Queries are rewritten after connection tracking (priority -200) and replies before it, for tasks
-    that use it themselves."""
+    The rules do not use connection tracking. In case the task uses it, queries are rewritten after connection
+    tracking (priority -200) and replies before it, so that it sees port 53 in both directions.
+
+    The messages are encoded directly (nf_tables.h), because the bytes are the same for every task and, unlike
+    libnftables, this is thread-safe.
+    """
     table = attr(1, b"resolver\0")
     messages = [_nft_message(_NFT_TABLE, table + attr(2, _be32(0)), "resolver table")]
     for chain, priority in ((b"ask\0", 0), (b"answer\0", -300)):

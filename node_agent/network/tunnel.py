@@ -1,12 +1,15 @@
-"""Carries encrypted networks between nodes through a WireGuard device in a separate namespace, the *tunnel*.
+"""Carries encrypted networks between nodes through a WireGuard device in a separate network namespace, the
+*tunnel*.
 
-The device is created in the host's namespace, which its outer packets keep using, and then moved into the tunnel. The
-tunnel has only this node's address and one route, both on that device. The VXLAN devices of encrypted networks are
-created from there. Whatever fails, their packets therefore reach other nodes encrypted or not at all, and incoming
-packets are authenticated as coming from their source address.
+The device is created in the host's namespace and then moved into the tunnel; its encrypted outer packets keep using
+the host's namespace. The tunnel has only this node's address and one route, both on that device. The VXLAN devices
+of encrypted networks are created from inside the tunnel, so that device is the only path for their packets. Even if
+something fails, the packets reach other nodes either encrypted or not at all, and incoming packets are
+authenticated as coming from their source address.
 
-The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides the same device over TUN; that process
-outlives the agent and exits when its device is removed. All calls block."""
+The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides the same device over TUN; that
+process outlives the agent and exits when its device is removed. All calls block.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,10 @@ from pyswarm.errors import Conflict, MissingProgram, Unavailable
 from pyswarm.host.nodeconfig import write_private
 
 KEEPALIVE = 25
-"""The WireGuard keepalive interval in seconds. Setting it also triggers an immediate handshake, so whichever
-node learns of the other last opens the connection. It also keeps the connection open through firewalls.
+"""The WireGuard keepalive interval in seconds, which keeps connections open through firewalls.
+
+Setting a keepalive also makes WireGuard start a handshake as soon as a peer is added. So two nodes connect as soon
+as the second of them has added the other as a peer.
 """
 _CONTROL = Path("/var/run/wireguard")
 """Where wireguard-go has its control sockets."""
@@ -54,9 +59,11 @@ class Keys:
         return _public(self._private()[0])
 
     def in_force(self, announced: str) -> str:
-        """Return the private key for `announced`, the public key that the other nodes were given.
+        """Return the private key for `announced`, the public key that the managers gave the other nodes for this
+        node.
 
-        If that is not one of this node's keys, return the newest key, which the managers will receive.
+        If `announced` is not one of this node's keys, return the newest private key, whose public key will be
+        reported to the managers.
         """
         keys = self._private()
         return next((key for key in keys if _public(key) == announced), keys[0])
@@ -249,8 +256,11 @@ class Tunnel:
                 ) from exc
 
     def _start_program(self) -> None:
-        """Start wireguard-go and wait until it responds. It daemonizes once its device exists and then looks the device
-        up again, so the device must not be moved before that."""
+        """Start wireguard-go and wait until it responds.
+
+        wireguard-go daemonizes once its device exists, and then looks the device up again. So the device must not
+        be moved to another namespace until wireguard-go responds.
+        """
         if shutil.which("wireguard-go") is None:
             raise MissingProgram("wireguard-go", "wireguard-go", "this kernel has no WireGuard")
         done = _run("wireguard-go", self._device)

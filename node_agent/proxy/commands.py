@@ -10,7 +10,9 @@ from node_agent.proxy.layout import Backend, Certificate, Layout, Server, server
 
 
 class Command(NamedTuple):
-    """A runtime API command. HAProxy reports errors only as text, so it comes with the text that means success."""
+    """A command for HAProxy's runtime API. HAProxy reports errors only as text, so each command includes the
+    response text that indicates success.
+    """
 
     line: str
     success: str = ""
@@ -22,8 +24,11 @@ class Command(NamedTuple):
 
 
 def commands(old: Layout, new: Layout) -> list[Command]:
-    """Return the commands that turn `old` into `new`. Certificates and servers are added before the routes change and
-    removed afterwards, so no request fails in between. The backends of `new` must come from `layout.refitted`."""
+    """Return the runtime API commands that change a running HAProxy from the layout `old` to `new`.
+
+    New certificates and servers are added before the routes change, and old ones are removed afterwards, so that no
+    request fails in between. The backends of `new` must come from `layout.refitted`.
+    """
     slots = [each for pair in zip(old.backends, new.backends, strict=True) for each in _changed_slots(*pair)]
     old_maps, new_maps = old.maps(), new.maps()
     return [

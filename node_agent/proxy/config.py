@@ -17,7 +17,9 @@ JAIL = "jail"
 """HAProxy's chroot directory."""
 FRONTEND = "web"
 HOLD_SECONDS = 10
-"""How long a request waits while its service has no task. Retries are a second apart, so this is also their number."""
+"""Seconds for which a request waits while its service has no task. The request is retried once a second, so this is
+also the number of retries.
+"""
 
 _CLOSED_PORT = "127.0.0.1:1"
 _LOG_FORMAT = (
@@ -35,7 +37,7 @@ class Process:
     """The `bind` addresses for HTTP; empty if another program has the port."""
     https: tuple[str, ...]
     socket: str
-    """The path of its runtime API."""
+    """The path of the process's runtime API socket."""
     user: str
     group: str
     log_descriptor: int
@@ -150,8 +152,9 @@ def _frontend(process: Process, timeout: float) -> str:
 
 
 def _handover() -> Iterator[str]:
-    """Yield the backends through which a replaced process forwards requests to the newest one, one for each scheme and
-    HTTP version."""
+    """Yield the backends through which an old HAProxy process, after a reload, forwards requests to the newest
+    process. There is one backend for each scheme and HTTP version.
+    """
     for scheme in ("http", "https"):
         for version in (1, 2):
             yield _section(

@@ -23,7 +23,9 @@ from pyswarm.status.reasons import reason
 
 _log = logging.getLogger(__name__)
 _MAX_SINGLE_READS = 20
-"""Up to this many backends, counters are read per backend instead of all at once."""
+"""With at most this many backends, the counters are read with one command per backend. With more, a single command
+reads all counters.
+"""
 
 
 class Driver:
@@ -34,7 +36,7 @@ class Driver:
         self._layout: Layout | None = None
         """The state of the running process; None if it is unknown, as after an agent restart."""
         self._held: dict[int, Reason] = {}
-        """Those of the proxy's two ports that other programs listen on, each with the problem to report."""
+        """The proxy's ports (HTTP, HTTPS) that another program listens on, each with the problem to report."""
         self._failure: Reason | None = None
         self._unusable: list[Reason] = []
         """The problems with certificates and password files."""
@@ -50,8 +52,11 @@ class Driver:
         return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
     def apply(self, table: ProxyTable, reachable: Mapping[Endpoint, Endpoint]) -> None:
-        """Make HAProxy serve the table. A failure becomes part of the report. `reachable` maps each task's endpoint
-        to the address and port that the proxy connects to, which must not change while the task is in the table."""
+        """Make HAProxy serve the routing table. A failure is not raised, but included in the proxy's status report.
+
+        `reachable` maps each task's endpoint to the address and port that the proxy connects to. A task's entry
+        must not change while the task is in the table.
+        """
         self._unusable, self._failure = [], None
         sites = self._plan_sites(table.services, reachable)
         wanted = Layout((), self._usable(table.certificates), layout.challenge_answers(table.challenges))
@@ -73,8 +78,12 @@ class Driver:
     def _plan_sites(
         self, services: Iterable[ProxyService], reachable: Mapping[Endpoint, Endpoint]
     ) -> list[Site]:
-        """Return the sites of all services, recomputing only those that have changed. Rolled-back services come last,
-        so that a restored route cannot take an address back from another service."""
+        """Return one `Site` (a route with its options and tasks) for each route of the services. Only changed
+        services are recomputed.
+
+        Rolled-back services come last, so that a route restored by a rollback cannot take its host name and path
+        back from another service that has claimed them since.
+        """
         known, self._sites = self._sites, {}
         for service in sorted(services, key=lambda each: each.rolled_back):
             planned = known.get(service.service_id)
@@ -99,7 +108,9 @@ class Driver:
         return dict(filter(None, self._certificates.values()))
 
     def _lacks_free_port(self) -> bool:
-        """Note which ports other programs use, and return whether HAProxy is not listening on one that is free."""
+        """Record which of the proxy's ports other programs use. Return whether the HTTP or HTTPS port is free
+        although HAProxy should be listening on it.
+        """
         held = self._haproxy.held_ports()
         self._held = {port: self._held.get(port) or _port_held_reason(port) for port in sorted(held)}
         return bool({self._haproxy.http_port, self._haproxy.https_port} - self._haproxy.ports() - held)

@@ -1,7 +1,9 @@
 """Starts, reloads and stops this node's HAProxy, and talks to its runtime API. All calls block.
 
-HAProxy runs as a daemon, so it outlives the agent. Each start is a numbered generation with its own pid file and
-socket. A new one takes the listening sockets from the previous one, which exits when its connections have ended."""
+HAProxy runs as a daemon, so it outlives the agent. Each start or reload creates a new process, called a generation,
+with its own number, pid file and socket. The new process takes over the listening sockets from the previous
+process, which exits when its connections have ended.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,11 @@ class HAProxy:
         return self._directory / f"{generation}.{suffix}"
 
     def _pid(self, generation: int) -> int:
-        """Return a generation's pid, or 0 if it has exited. The chroot tells it from a process that reuses the pid."""
+        """Return the pid of the HAProxy process with this generation number, or 0 if it has exited.
+
+        The process's root directory must be HAProxy's chroot, which rules out an unrelated process that has reused
+        the pid.
+        """
         pid = read_pid(read_text(self._file(generation, "pid")))
         with suppress(FileNotFoundError, ProcessLookupError):
             if pid and Path(f"/proc/{pid}/root").samefile(self._directory / config.JAIL):
@@ -70,8 +76,12 @@ class HAProxy:
         return {port for port in {self.http_port, self.https_port} - self.ports() if _in_use(port)}
 
     def start(self, layout: Layout, held: Collection[int]) -> None:
-        """Start a process that replaces the running one, without the `held` ports. Raises MissingProgram, or
-        Unavailable with HAProxy's error message; in both cases the running process continues."""
+        """Start an HAProxy process that replaces the running one. It does not listen on the `held` ports, which
+        other programs use.
+
+        Raises MissingProgram, or Unavailable with HAProxy's error message; in both cases the running process
+        continues.
+        """
         program = shutil.which("haproxy") or shutil.which("haproxy", path=_SEARCH_PATH)
         if program is None:
             raise MissingProgram("haproxy", "haproxy")

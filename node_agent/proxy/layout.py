@@ -60,8 +60,9 @@ class Backend:
     site: Site | None = None
     """None for a spare backend."""
     next_slot: int = 0
-    """Where the search for a free slot starts. Slots are used in turn, so that the connections of a slot's previous
-    task have ended by the time it gets another."""
+    """The index at which the search for a free server slot starts. Slots are used round robin, so that the
+    connections of a slot's previous task have ended by the time the slot is reused.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,8 +127,12 @@ def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
 def sites_of(
     service: ProxyService, reachable: Mapping[Endpoint, Endpoint]
 ) -> tuple[list[Site], list[Reason]]:
-    """Return a service's sites, and the problems with its password files. A route with such a problem refuses all
-    requests. `reachable` maps each of `task_endpoints` to the address and port that the proxy connects to."""
+    """Return one `Site` for each of a service's routes, and the problems with the service's basic authentication
+    password files.
+
+    A route whose password file is invalid refuses all requests. `reachable` maps each endpoint from
+    `task_endpoints` to the address and port that the proxy connects to.
+    """
     users: dict[str, Mapping[str, str]] = {}
     problems: list[Reason] = []
     for secret in service.secrets:
@@ -159,7 +164,9 @@ def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
 
 
 def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
-    """Return the HTTP-01 answers by token. A CA chose the token, so a challenge that is not base64url is left out."""
+    """Return the answers to ACME HTTP-01 challenges, by token. The tokens come from an external CA, so a challenge
+    is left out unless its token and answer are valid base64url.
+    """
     return {c.token: c.answer for c in challenges if _TOKEN.fullmatch(c.token) and _TOKEN.fullmatch(c.answer)}
 
 
@@ -167,7 +174,9 @@ def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
 
 
 def _by_key(sites: Iterable[Site]) -> dict[str, Site]:
-    """Index the sites by key. If a rollback has given two services the same address, the first site gets it."""
+    """Index the sites by their host name and path (`Site.key`). If a rollback has given two services the same key,
+    the first site is kept.
+    """
     found: dict[str, Site] = {}
     for site in sites:
         found.setdefault(site.key, site)
@@ -189,7 +198,9 @@ def new_backends(sites: Iterable[Site]) -> tuple[Backend, ...]:
 
 
 def refitted(backends: Sequence[Backend], sites: Iterable[Site]) -> tuple[Backend, ...] | None:
-    """Fit the sites into the backends of the running configuration. Returns None if that takes a reload."""
+    """Assign the sites (routes with their tasks) to the backends that the running HAProxy already has. Returns None
+    if they do not fit, so that HAProxy must be reloaded.
+    """
     waiting = _by_key(sites)
     placed: list[Backend] = []
     spare = [position for position, backend in enumerate(backends) if backend.site is None]

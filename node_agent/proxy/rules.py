@@ -15,7 +15,9 @@ from pyswarm.specs import Route
 DEFAULT_TIMEOUT = 60.0
 CHALLENGE_PATH = "/.well-known/acme-challenge/"
 STICKY_MAP = "sticky.map"
-"""Maps `cookie@backend` to a server's name, and `server@backend` to its cookie."""
+"""The HAProxy map file for sticky sessions. It maps `COOKIE@BACKEND` to a server's name, and `SERVER@BACKEND` to
+that server's cookie value.
+"""
 _HTTPS = "{ so_name https }"
 
 
@@ -105,8 +107,11 @@ def _headers(phase: str, headers: Mapping[str, str]) -> Iterator[str]:
 
 
 def _sticky(route: Route) -> Iterator[str]:
-    """Yield the rules for sticky sessions. HAProxy's own cookies name a server, and the same task is a different
-    server on each node. This cookie names the task, so it works on every node."""
+    """Yield the rules for sticky sessions.
+
+    HAProxy's built-in cookies identify a server, but one task has a different server name on each node. The cookie
+    that these rules set identifies the task instead, so it works on every node.
+    """
     if not route.sticky:
         return
     cookie = f"pyswarm_{digest(route.address)[:8]}"

@@ -34,7 +34,7 @@ OpenTasks = Callable[[Collection[Endpoint]], Awaitable[Mapping[Endpoint, Endpoin
 
 
 class Proxy:
-    """This node's proxy. Nothing runs while the table has no service."""
+    """This node's HTTP reverse proxy. HAProxy runs only while the routing table has at least one service."""
 
     def __init__(
         self,
@@ -48,14 +48,18 @@ class Proxy:
         self._haproxy = HAProxy(directory, access_log, *ports)
         self._driver = Driver(self._haproxy)
         self._table: ProxyTable | None = None
-        """None until the first `take`. A proxy that a previous agent started is left alone until then."""
+        """The latest routing table, or None until `take` receives the first one. While it is None, an HAProxy that
+        a previous agent started keeps running unchanged.
+        """
         self._endpoints: set[Endpoint] = set()
         self._pending = asyncio.Event()
         self._applied = asyncio.Event()
         self._applied.set()
         self._report = ProxyReport()
         self._reported = asyncio.Event()
-        """Set, and then replaced, when the report changes."""
+        """Wakes its waiters when the proxy's status report changes: the event is set and then replaced with a new
+        one.
+        """
 
     def take(self, table: ProxyTable) -> None:
         """Replace the proxy's routes with this table. They take effect in the background."""
@@ -83,7 +87,9 @@ class Proxy:
                 yield sent
 
     async def run(self) -> None:
-        """Apply each new table. Tables that arrive in the meantime are merged into one change."""
+        """Apply each new routing table. If several tables arrive while one is being applied, only the newest of
+        them is applied next.
+        """
         await self._pending.wait()
         maintained = time.monotonic()
         while True:

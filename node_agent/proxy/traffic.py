@@ -1,6 +1,8 @@
 """Adds up HAProxy's counters by route and by task. Does no I/O.
 
-HAProxy counts by backend and server. Both are reused for other routes and tasks, and a reload resets their counters."""
+HAProxy's own counters cannot serve as totals: it keeps them per backend and server, which get reused for other
+routes and tasks, and a reload resets them.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +72,9 @@ class Traffic:
             )
 
     def follow(self, layout: Layout) -> None:
-        """Keep totals for exactly the layout's routes, and drop those of tasks that it no longer has."""
+        """Update the totals to match a new layout: start totals for its new routes, and drop those of the routes
+        and tasks that it no longer has.
+        """
         sites = [backend.site for backend in layout.backends if backend.site is not None]
         routes = {(site.service_id, site.key): site for site in sites}
         tasks = {server.task_id for site in sites for server in site.servers}

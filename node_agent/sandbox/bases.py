@@ -20,7 +20,9 @@ _MAX_DOCKERFILE_SIZE = 1024 * 1024
 
 
 def referenced_images(request: BuildImage, context: Path) -> list[str]:
-    """Return the names of the images and stages that a build reads. `context` is its archive. Blocking."""
+    """Return the names of the images and stages that a build reads. `context` is the tar archive of the build
+    context. Blocking.
+    """
     named = [location.removeprefix("docker-image://") for location in request.additional_contexts.values()]
     with suppress(Invalid, OSError, tarfile.TarError, RecursionError):  # the build itself reports these
         named += bases(request.dockerfile_inline or _dockerfile(context, request.dockerfile), request.args)
@@ -37,8 +39,11 @@ def _dockerfile(context: Path, name: str) -> str:
 
 
 def local(images: Images, names: Iterable[str]) -> dict[str, str]:
-    """Return the ids, by full name, of those images that the node has. Images pulled from Docker Hub are left out: the
-    sandbox pulls them itself, and would otherwise treat them as built here and ignore `pull: true`."""
+    """Look up these image names in the node's image store, and return the ids of the images found, by full name.
+
+    Images that were pulled from Docker Hub are left out, so that the sandbox pulls them itself. If they were copied
+    in, the sandbox would treat them as locally built and ignore `pull: true`.
+    """
     found: dict[str, str] = {}
     for name in names:
         with suppress(Invalid, Conflict):
@@ -49,7 +54,9 @@ def local(images: Images, names: Iterable[str]) -> dict[str, str]:
 
 
 def copied(record: Path) -> Mapping[str, str]:
-    """Return the images that a sandbox already has, as `local` does."""
+    """Return the ids, by full name, of the images that were already copied into a sandbox, as listed in the file
+    `record`.
+    """
     try:
         return json.loads(record.read_text())
     except (OSError, ValueError):

@@ -92,7 +92,9 @@ class SandboxedBuilds:
         return {"id": image.removeprefix("sha256:")}
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
-        """Save the node's images that the build needs and the sandbox lacks, for it to load. Returns their ids."""
+        """Write an archive of the node's base images that the build needs and the sandbox does not have yet, which
+        the sandbox then loads. Returns the ids, by name, of all the node's images that the build needs.
+        """
         work, known = directory / "work", bases.copied(directory / _COPIED)
         needed = bases.local(
             self._images, await asyncio.to_thread(bases.referenced_images, request, work / CONTEXT)
@@ -137,8 +139,9 @@ class SandboxedBuilds:
         return build.result()
 
     async def _run(self, request: BuildInSandbox, directory: Path, exchange: Exchange) -> dict[str, str]:
-        """Receive the context and run the build. Returns the node's images that it used as bases. No process of the
-        sandbox is left afterwards. Raises Invalid."""
+        """Receive the build context and run the build. Returns the ids, by name, of the node's images that the
+        build used as base images. No process of the sandbox is left afterwards. Raises Invalid.
+        """
         if request.context == "-":
             await exchange.save(directory / "work" / CONTEXT)
             os.chown(directory / "work" / CONTEXT, jail.FIRST_ID, jail.FIRST_ID)

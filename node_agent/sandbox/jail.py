@@ -74,7 +74,9 @@ def _change_root(directory: Path, files: Path) -> None:
 
 
 def _enter_user_namespace(unshared: int, mapped: int) -> NoReturn:
-    """Become the root of a new user namespace. The kernel locks the mounts that it inherits."""
+    """Create a user namespace, become its root user, and execute `build_process`. The kernel locks the inherited
+    mounts, so the build cannot undo them.
+    """
     if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWUSER | _CLONE_NEWNS):
         sys.exit(f"this node cannot create a user namespace: {os.strerror(ctypes.get_errno())}")
     os.write(unshared, b".")

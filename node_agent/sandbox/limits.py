@@ -31,13 +31,16 @@ class Limits:
     """Including threads."""
     seconds: float = 3600.0
     disk_reserve: int = 1024**3
-    """The build is stopped when the disk has fewer bytes free. This is more than a node needs to accept new tasks."""
+    """The build is stopped when fewer than this many bytes are free on the disk. The value is above the free space
+    that a node needs to accept new tasks.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class BuildCgroups:
-    """Creates one cgroup per build, beside the containers' cgroups and with the same driver. A build therefore also
-    gets the CPU share of one container."""
+    """Creates one cgroup per build, as a sibling of the containers' cgroups and with the same cgroup driver. As
+    their sibling, a build gets the same CPU share as one container.
+    """
 
     layout: CgroupLayout
     parent: str

@@ -51,10 +51,11 @@ def copy_image(source: Path, target: Path) -> None:
 
 
 def _marked(file: IO[bytes]) -> IO[bytes]:
-    """Return the image's configuration with one more entry in its history.
+    """Return the image's configuration with a marker entry appended to its history.
 
-    buildah uses any image of the store as a cached step if its history matches. Without the entry, an administrator's
-    build of the same steps would get the sandbox's result."""
+    buildah uses any image in the store as build cache if its history matches the build steps. Without the marker,
+    an administrator's build of the same steps would reuse the untrusted result of the sandbox.
+    """
     given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case
     if history := given.get("history"):

@@ -1,8 +1,9 @@
-"""The installer: replaces this machine's pyswarm with another version, and rolls back unless that is confirmed in time.
+"""The installer: replaces this machine's pyswarm with another version, and rolls back unless the upgrade is
+confirmed in time.
 
 It runs as its own process, independent of the daemons that it restarts: `python -I program.pyz DIRECTORY`. The
-directory holds the job (`job.json`) and its packages, and the installer writes its progress there (`progress.json`).
-The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
+directory holds the job (`job.json`) and its packages, and the installer writes its progress there
+(`progress.json`). The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
 """
 
 from __future__ import annotations
@@ -46,8 +47,8 @@ config.session_file.unlink(missing_ok=True)
 tmpfs.ensure(config.run)
 daemons.start(config)
 """
-"""The script that restarts the daemons. It runs under the new version and, after a rollback, under the
-previous one, so it uses the module names of pyswarm 0.1.0.
+"""The script that restarts the daemons. It must work with the new version and, after a rollback, with any previous
+one. That is why it imports modules by their names in pyswarm 0.1.0.
 """
 
 
@@ -126,7 +127,11 @@ def perform(directory: Path) -> None:
 
 
 def _pack_previous(installed: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
-    """Pack the current installation for a rollback. Nothing is needed if the new version is installed next to it."""
+    """Pack the current installation for a rollback, and return the package files.
+
+    Returns an empty list if a Debian package is to replace another kind of installation: the package is installed
+    next to the current installation, which stays intact.
+    """
     if installed.kind != "deb" and packages[0].endswith(".deb"):
         return []
     target = directory / "former"
@@ -148,7 +153,9 @@ def _roll_back(job: Job, previous: Sequence[str], reason: str) -> tuple[Phase, s
 
 
 def check(packages: Sequence[str]) -> None:
-    """Raise Failure unless all dependencies of the packages are installed or among them. Changes nothing."""
+    """Raise Failure unless every dependency of the packages is either installed already or is one of the packages.
+    Changes nothing.
+    """
     if packages[0].endswith(".deb"):
         _run(*_APT, "--simulate", *packages)
     else:
@@ -172,8 +179,12 @@ def _restart(python: str, job: Job) -> None:
 
 
 def _wait_until_confirmed(job: Job, directory: Path) -> None:
-    """Wait until the upgrade is confirmed. Raises Failure if it is rejected, a daemon keeps crashing, the agent does
-    not connect to a manager, or no confirmation comes. Time in which the daemons are busy does not count."""
+    """Wait until the upgrade is confirmed.
+
+    Raises Failure if the upgrade is rejected, a daemon keeps crashing, the agent does not connect to a manager in
+    time, or no confirmation comes in time. The timeouts are paused while the daemons are using or waiting for the
+    CPU or a disk, so that a slow machine does not fail.
+    """
     state, run = Path(job.state), Path(job.run)
     systemd = json.loads((state / "node.json").read_text()).get("service_manager") == "systemd"
     watch = startup.StartupWatch(state, run, 2 * job.patience, systemd=systemd)

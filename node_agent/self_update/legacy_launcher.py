@@ -1,7 +1,9 @@
 """Starts the installer from inside a container, on a node that runs pyswarm 0.1.0, which has no upgrade command.
 
-The container holds the new packages. It is privileged, shares the host's PID namespace, and mounts the host's
-/usr. It finds the agent that started it through its conmon process, and enters that agent's namespaces.
+The container holds the new packages. It is privileged, shares the host's PID namespace, and mounts the host's /usr.
+This script uses the container's monitor process (conmon) to find the agent that started the container, and enters
+that agent's namespaces.
+
 Usage: `python3 -I /enter.pyz check|begin TIMEOUT`.
 """
 

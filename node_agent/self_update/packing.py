@@ -54,8 +54,11 @@ def installed() -> Installed:
 
 
 def origin() -> Mapping[str, Any]:
-    """Return the source from which pip originally installed pyswarm (PyPA's direct_url.json), or {} for a
-    package index. An upgrade installs from an uploaded file, so it preserves this record with `keep_origin`.
+    """Return the source from which pip originally installed pyswarm (PyPA's direct_url.json), or {} for a package
+    index.
+
+    An upgrade installs from an uploaded file, which would replace this record, so the installer preserves it with
+    `keep_origin`.
     """
     found = metadata.distribution("pyswarm")
     return json.loads(found.read_text(_ORIGIN) or found.read_text("direct_url.json") or "{}")

@@ -58,7 +58,8 @@ class Node:
     def bound_address(self, index: int) -> str:
         """Return the `index`-th extra address on the link from the host to the overlay namespace.
 
-        Each host IP that has published ports of its own gets one such address.
+        Ports can be published on one specific host IP, as in `127.0.0.1:8080:80`. Each such host IP gets one extra
+        address, to which the host forwards its ports.
         """
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 
@@ -88,11 +89,12 @@ def task_mac(address: str) -> str:
 
 
 def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, str]:
-    """Choose the two addresses of the veth pair between the host and the overlay namespace, the host's first.
+    """Choose the two addresses of the veth pair between the host and the overlay namespace, and return the host's
+    first.
 
-    They are link-local and derived from the agent's prefix, so that agents on one machine differ. They avoid
-    the /24 of every address in `taken`, and that of cloud metadata services. Raises Unavailable if no subnet
-    is free.
+    They are link-local and derived from the agent's interface name `prefix`, so that several agents on one machine
+    get different addresses. They avoid the /24 of every address in `taken`, and that of cloud metadata services.
+    Raises Unavailable if no subnet is free.
     """
     first = int.from_bytes(hashlib.sha256(prefix.encode()).digest()[:2], "big")
     used = {address.rpartition(".")[0] for address in taken}

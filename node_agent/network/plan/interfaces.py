@@ -14,8 +14,11 @@ from pyswarm.validation.lan_networks import Lan, lan_of
 
 
 def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
-    """Return whether the task may open outbound connections, which requires a non-internal network. The ingress network
-    counts only if the task has no other network."""
+    """Return whether the task may open outbound connections.
+
+    It may if one of its networks is not internal, or if it has no networks. The ingress network is ignored unless
+    it is the task's only network.
+    """
     networks = [tables[a.network_id].network.spec for a in task.networks if a.network_id in tables]
     own = [spec for spec in networks if not spec.ingress]
     return not task.networks or any(not spec.internal for spec in own or networks)
@@ -54,10 +57,13 @@ class TaskPlan:
 def plan_task(
     task: Task, tables: Mapping[str, NetworkTable], plans: Mapping[str, NetworkPlan], local_address: str = ""
 ) -> TaskPlan:
-    """Plan a task's interfaces in attachment order. The default route uses the non-internal network with the highest
-    gw_priority, then the highest priority, then the first. The ingress network is used only if there is no other.
+    """Plan a task's interfaces, in the order of its network attachments.
 
-    `local_address` is for a task without networks. Raises Unavailable if a network's table has not arrived."""
+    The default route uses the non-internal network with the highest `gw_priority`; ties go to the highest
+    `priority`, then to the first attachment. The ingress network gets the default route only if no other network
+    can. `local_address` is the address on the node-local bridge for a task without networks. Raises Unavailable if
+    the managers have not yet sent the table of one of the networks.
+    """
     if task.spec.container.network_mode == "none":
         return TaskPlan(forwards_dns=False)
     if not task.networks:
@@ -109,7 +115,8 @@ def _interface(
     """Plan the interface for one network attachment, without its name and index.
 
     `default_routes` lists the address families whose default route uses this interface (True for IPv4, False for
-    IPv6). With `answers_ports`, packets from the interface's own addresses also leave through it.
+    IPv6). If `answers_ports` is true, packets whose source is one of this interface's addresses are routed through
+    it regardless of the default route, so that replies reach the clients of published ports.
     """
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     addresses = tuple(a for a in attachment.addresses if network.spec.enable_ipv6 or is_v4(a))
@@ -153,9 +160,10 @@ def attachment_spec(task: Task, network_id: str) -> NetworkAttachmentSpec:
 def default_route(
     task: Task, tables: Mapping[str, NetworkTable], *, v4: bool = True, published: bool = False
 ) -> int | None:
-    """Return the index of the task's network attachment that gets the default route for IPv4 or IPv6. With
-    `published`, return the attachment on which clients of published ports arrive, which differs only if the
-    default route is on a macvlan or ipvlan network.
+    """Return the index of the task's network attachment that gets the default route for IPv4 or IPv6.
+
+    If `published` is true, return instead the attachment on which connections to published ports arrive. It is
+    chosen in the same way, except that macvlan and ipvlan networks are skipped.
     """
     ranked: list[tuple[bool, int, int, int]] = []
     for position, attachment in enumerate(task.networks):
@@ -176,7 +184,9 @@ def _has_default_route(network: Network, *, v4: bool) -> bool:
 
 
 def links(task: Task, plan: TaskPlan, order: Sequence[str]) -> Mapping[int, Interface]:
-    """Return the interfaces of a reconnected task, keyed by the position of their networks in `order`."""
+    """Return the interfaces of a running task whose networks have changed, keyed by position (0 for eth0). `order`
+    lists the network id at each position.
+    """
     found: dict[int, Interface] = {}
     for attachment, interface in zip(task.networks, plan.interfaces, strict=True):
         position = order.index(attachment.network_id)

@@ -33,7 +33,9 @@ class Peer:
     """Another node on the ingress network, and the route for replies to connections that entered through it."""
 
     mark: int
-    """The connection mark for traffic from this node, which is also the number of its routing table."""
+    """The connection mark for traffic from this peer. It is also the number of the routing table that sends the
+    replies back to the peer.
+    """
     gateway: str
     """A placeholder address for the node in the routing table."""
     mac: str
@@ -110,8 +112,9 @@ def overlay_mtu(network: Network, node: Node) -> int:
 
 
 def unreachable_peers(table: NetworkTable, node: Node) -> Sequence[str]:
-    """Return the VXLAN endpoints of the other nodes on an encrypted network that lack WireGuard. No traffic is sent to
-    them."""
+    """Return the VXLAN endpoints of the other nodes that are on this encrypted network but do not have WireGuard.
+    No traffic is sent to those nodes.
+    """
     if not table.network.spec.encrypted:
         return ()
     ends = {end.node_addr for end in table.tunnel_ends}
@@ -255,8 +258,9 @@ def _services(
     *,
     v4: bool,
 ) -> Ruleset:
-    """Return the nftables rules that IPv4 and IPv6 have in common: the VIPs, the local tasks' addresses and
-    the refused addresses. A VIP without a healthy task gets no rule, so its connections are refused.
+    """Return the part of a network's nftables rules that has the same form for IPv4 and IPv6, for the family that
+    `v4` selects: load balancing for the VIPs, the local tasks' addresses, and the addresses to which connections
+    are refused. A VIP without a healthy task gets no rule, so its connections are refused too.
     """
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}

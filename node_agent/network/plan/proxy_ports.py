@@ -1,8 +1,10 @@
 """Plans the path from this node's HTTP proxy to tasks.
 
-The proxy runs in the host's network namespace, which has no route to tasks. Each task port that it needs gets a private
-port on one address of the transit link, the veth pair between the host and the overlay namespace. There, DNAT rules
-forward it to the task, as for a published port."""
+The proxy runs in the host's network namespace, which has no route to tasks. So each task port that the proxy needs
+is given a *private port*: a port on a dedicated address of the veth pair between the host and the overlay
+namespace. The proxy connects to the private port, and DNAT rules forward the connection to the task, as for a
+published port.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,11 @@ _FIRST, _COUNT = 1024, 65536 - 1024
 
 
 def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[Endpoint, int]:
-    """Return a private port for each wanted endpoint, oldest first. Known endpoints keep their ports. New ports are
-    counted up from the newest, so that none is reused while the kernel may still track its connections."""
+    """Return the port through which the HTTP proxy reaches each `wanted` task endpoint, in the order of assignment.
+
+    Endpoints in `known` keep their ports. New ports are counted up from the most recently assigned one, so that a
+    port is not reused while the kernel may still track its old connections.
+    """
     if len(wanted) > _COUNT:
         raise Unavailable(f"the proxy can reach {_COUNT} task ports, and the domains have {len(wanted)}")
     ports = {endpoint: port for endpoint, port in known.items() if endpoint in wanted}
@@ -38,10 +43,13 @@ def with_proxy_ports(
     answers: Mapping[str, str],
     reachable: Collection[str],
 ) -> PortPlan:
-    """Return the plan with the private ports. `answers` comes from `answer_addresses`.
+    """Return the plan with added DNAT rules that forward each of the HTTP proxy's private `ports` to its task.
+    `answers` is the result of `answer_addresses`.
 
-    Only the `reachable` addresses get a rule. The other ports refuse packets, which resets the proxy's connections to a
-    task whose node has died; forwarded to that node, they would wait until they time out."""
+    Only tasks whose address is in `reachable` get a rule; the ports of the other tasks refuse packets. This resets
+    the proxy's connections to a task whose node has died. If they were still forwarded to that node, they would
+    hang until they time out.
+    """
     if not ports:
         return plan
     proxied = {

@@ -16,7 +16,9 @@ from pyswarm.validation.validate import is_ip
 
 _MAX_DEDICATED_CHAINS = 16
 _Groups = dict[tuple[str, str, tuple[str, ...]], dict[int, int]]
-"""(transit address, protocol, backends) -> published port -> target port."""
+"""Published ports, grouped by their backends. The key is (the address on the link between the host and the overlay
+namespace, protocol, backend addresses). The value maps each published port to its target port.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,27 +33,33 @@ class Published:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PortPlan:
-    """The host's and the fabric's rules for published ports, and the transit addresses that represent host addresses
-    with their own port bindings."""
+    """The nftables rules for published ports, on the host and in the overlay namespace (the fabric), with the extra
+    addresses that the rules need on the link between the two.
+    """
 
     host: Ruleset = field(default_factory=Ruleset)
     fabric: Ruleset = field(default_factory=Ruleset)
     host6: Ruleset = field(default_factory=Ruleset)
     fabric6: Ruleset = field(default_factory=Ruleset)
     aliases: frozenset[str] = frozenset()
-    """Additional addresses on the fabric's end of the transit."""
+    """Extra addresses on the overlay namespace's end of its link to the host. Each host IP on which ports are
+    published specifically gets one, and so does the HTTP proxy.
+    """
     targets: Mapping[tuple[str, str, int], tuple[str, ...]] = field(
         default_factory=dict[tuple[str, str, int], tuple[str, ...]]
     )
-    """(transit address, protocol, port) -> its valid backends."""
+    """The valid backend addresses of each published port, keyed by the (address, protocol, port) at which the
+    port's traffic enters the overlay namespace.
+    """
 
 
 def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> dict[str, str]:
-    """Map each local task's ingress address to the address that actually receives its connections.
+    """Map each local task's address on the ingress network to the address to which its published ports are
+    forwarded instead: the task's address on the network that has its default route.
 
-    That is its address on the network with the default route. A UDP server bound to all addresses replies from the
-    source address of its route to the client, so with any other target the replies would come from an unexpected
-    address."""
+    A UDP server that is bound to all addresses sends its replies from that address. If the requests were forwarded
+    to any other address of the task, the replies would come from an unexpected address.
+    """
     ingress = {key for key, table in tables.items() if table.network.spec.ingress}
     found: dict[str, str] = {}
     for task in tasks:
@@ -69,7 +77,7 @@ def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) 
 
 
 def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> list[str]:
-    """Return the ingress addresses that may open outbound connections."""
+    """Return the addresses, on the ingress network, of the tasks that may open outbound connections."""
     return [
         address
         for task in tasks
@@ -95,8 +103,12 @@ class Server:
 def servers6(
     tasks: Iterable[Task], tables: Mapping[str, NetworkTable], host_mode: Mapping[str, str]
 ) -> list[Server]:
-    """Return the servers of local tasks that have a route back to external IPv6 clients. `host_mode` has the
-    address that a task's host-mode ports lead to, by its id."""
+    """Return the addresses and ports at which local tasks could serve IPv6 clients of their published ports
+    directly.
+
+    Only tasks with an IPv6 route back to external clients are included. `host_mode` maps a task's id to the address
+    to which its host-mode ports are forwarded.
+    """
     found: list[Server] = []
     for task in tasks:
         if not task.endpoint.ports or any(
@@ -125,9 +137,14 @@ def plan_ports(
     outgoing: Iterable[str] = (),
     open6: Iterable[Server] = (),
 ) -> PortPlan:
-    """Plan the rules for all published ports. `answers` and `outgoing` come from `answer_addresses` and
-    `outgoing_addresses`; `open6` are the `servers6` that listen on IPv6. If two entries want the same port, the first
-    wins, with ingress before host mode (the allocator and `publish` normally reject such conflicts earlier)."""
+    """Plan the nftables rules for all published ports: the `ingress` ports and the host-mode ports in `published`.
+
+    `answers` and `outgoing` are the results of `answer_addresses` and `outgoing_addresses`. `open6` are those
+    results of `servers6` that actually listen on IPv6.
+
+    If two entries publish the same port, the first one gets it, and ingress ports come before host-mode ports. The
+    allocator and `publish` normally reject such conflicts earlier.
+    """
     wanted: dict[tuple[str, str, int], tuple[tuple[str, ...], int]] = {}
     for entry in sorted(ingress, key=lambda entry: (entry.service_id, entry.port.target_port)):
         addresses = tuple(
@@ -176,8 +193,12 @@ def plan_ports(
 def _plan_ports6(
     wanted: Mapping[tuple[str, str, int], tuple[Sequence[str], int]], node: Node, open6: Iterable[Server]
 ) -> tuple[Ruleset, Ruleset, dict[tuple[str, str, int], tuple[str, ...]]]:
-    """Return the host's and the fabric's IPv6 rules, and the valid backends, for ports whose servers are all local and
-    listen on IPv6. `relay` proxies the IPv6 clients of other ports."""
+    """Plan the published ports that nftables can forward over IPv6: those whose backends are all on this node and
+    listen on IPv6.
+
+    Returns the host's rules, the overlay namespace's rules and each port's valid backends. The `relay` module
+    proxies the IPv6 clients of all other ports.
+    """
     served = {(server.address, server.protocol, server.port): server.address6 for server in open6}
     frontend = node.fabric_address6
     ports: dict[str, str] = {}
@@ -199,9 +220,11 @@ def _plan_ports6(
 
 
 def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
-    """Return the chains that forward ports to their backends, and the elements of the map that leads to those chains.
+    """Return the nftables chains that forward published ports to their backends, and the map elements that send
+    each port to its chain.
 
-    The kernel's cost for adding a chain grows with their number, so the ports of a large group share one."""
+    Adding a chain gets slower the more chains there are, so many ports with the same backends share one chain.
+    """
     chains: dict[str, tuple[str, ...]] = {}
     frontends: dict[str, str] = {}
     for (frontend, protocol, targets), ports in groups.items():

@@ -1,4 +1,8 @@
-"""Service discovery: builds one DNS zone per network."""
+"""Service discovery: builds one DNS zone per network.
+
+A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in
+the `dnsrr` endpoint mode (DNS round robin).
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,9 @@ class Zone:
 
 
 def zone(table: NetworkTable) -> Zone:
-    """Build a network's zone: services (their VIP, or all healthy members), `tasks.NAME`, task names and hostnames."""
+    """Build a network's DNS zone: service names (which resolve to the VIP, or to all healthy tasks in the `dnsrr`
+    endpoint mode), `tasks.NAME`, task names and hostnames.
+    """
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
     healthy: dict[str, list[str]] = {}
@@ -87,8 +93,12 @@ def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> 
 
 
 def lookup(zones: Sequence[Zone], name: str, stack: str = "") -> tuple[str, ...] | None:
-    """Resolve a lower-case name (without the final dot) for a task in `stack`. The stack's own names on any of the
-    task's networks come first, then the first network that has the name. Returns None if no network has it."""
+    """Resolve a lower-case name (without the final dot) for a task in `stack`. Returns None if no network has the
+    name.
+
+    The names that belong to `stack` are searched first, in all of the task's networks. If none matches, the first
+    network that has the name provides the answer.
+    """
     for zone in zones if stack else ():
         found = _named(zone.stacks.get(stack, {}), name, zone.network)
         if found is not None:
