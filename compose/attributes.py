@@ -1,9 +1,12 @@
 """Declares each mapping of a Compose file (a service, a port, ...) once, for both validation and typed access.
 
-A mapping is declared as a subclass of `Part`. Each of its attributes is a `Shape`, which defines the accepted
-syntax and the value's type. Wrapper functions add further properties, such as a default: `given(TEXT,
-"tcp")`. `Part.shape` parses the mapping in a file. Calling the subclass creates an instance of a pydantic
-model (see `model`), which is built lazily because importing pydantic takes longer than reading a file.
+A mapping is declared as a subclass of `Part`, with one class attribute per key. The value of each attribute is a parser
+(a `Shape`), which defines the accepted syntax and the value's type. Wrapper functions add further properties:
+`given(TEXT, "tcp")` declares a string with the default "tcp".
+
+The subclass has two uses. Its `shape` parses and validates the mapping in a file. Calling the subclass creates a typed
+value, an instance of a pydantic model (see `model`). That model is built lazily, because importing pydantic takes
+longer than reading a file.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ class Build:
     service: str
     """The service's name in the Compose file, without the stack's prefix."""
     image: str
-    """The tag that the service runs."""
+    """The tag of the built image, which the service then runs."""
     context: str
     """Absolute directory, or the URL of a git repository or archive."""
     dockerfile: str = "Dockerfile"

@@ -74,11 +74,14 @@ class StackSpecs:
 
 
 def convert_stack(project: Project, stack: str, *, one_machine: bool = False) -> StackSpecs:
-    """Convert `project` to the specs of the stack named `stack`. With `one_machine`, missing bind mount directories may
-    be created, as in Docker Compose; on a cluster they never are, so that no node gets them by accident.
+    """Convert `project` to the specs of the stack named `stack`.
+
+    `one_machine` selects the behavior of `compose up`: as in Docker Compose, the missing host directory of a bind mount
+    may be created. Otherwise it is never created, so that it does not appear on some node by accident.
 
     Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
-    cannot be published."""
+    cannot be published.
+    """
     return _Converter(project, stack, one_machine).convert()
 
 
@@ -437,8 +440,9 @@ class _Converter:
     def _with_macs(
         self, name: str, service: model.Service, found: Sequence[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachmentSpec, ...]:
-        """Assign the service-level `mac_address` to its highest-priority network. It applies only to a single-task
-        service."""
+        """Return the service's network attachments, with the service-level `mac_address` set on the one with the
+        highest priority. If the service can have several tasks, the address is ignored with a warning.
+        """
         if not service.mac_address:
             return tuple(found)
         if not found or not convert_fields.single(service):

@@ -34,8 +34,8 @@ def specs_of(project: Project, stack: str) -> StackSpecs:
 
 
 def with_tag(spec: ServiceSpec) -> ServiceSpec:
-    """Add `:latest` to a service's image if it has no tag, so that it can be compared with the image pinned
-    to a digest.
+    """Add `:latest` to a service's image if it has no tag. The image can then be compared with the deployed one, which
+    has the form `name:tag@digest`.
     """
     return with_container(spec, image=tagged(spec.task.container.image))
 

@@ -124,9 +124,9 @@ def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
 
 
 def _lift_ports(ports: list[dict[str, str | int]], at: Node) -> list[Node]:
-    """Convert parsed ports to tree nodes at the position of `at`.
+    """Convert the ports parsed from one short-syntax entry to tree nodes, with the source position of the node `at`.
 
-    The ports of a range share the nodes of their common values.
+    A value that is the same for all ports of a range, such as the protocol, is stored in one shared node.
     """
     known = {value: lift(value, at) for value in ports[0].values()}
     entries = ({key: known.get(value) or lift(value, at) for key, value in port.items()} for port in ports)

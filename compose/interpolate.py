@@ -1,8 +1,9 @@
 """Variable interpolation: `$NAME`, `${NAME}` and all operators of the Compose Specification, which can be nested.
 
-`${A:-x}` uses x if A is unset or empty, and `${A-x}` only if it is unset. `${A:?x}` and `${A?x}` require a value;
-`${A:+x}` and `${A+x}` replace one. `$$` is a literal dollar sign, as is a `$` before anything that cannot start a name.
-An operator's operand may itself contain variables."""
+`${A:-x}` gives x if A is unset or empty, `${A:?x}` fails with the message x in that case, and `${A:+x}` gives x in the
+opposite case. Without the colon (`${A-x}`, `${A?x}`, `${A+x}`), an empty A counts as set. The operand x may itself
+contain variables. `$$` is a literal dollar sign, as is a `$` before anything that cannot start a name.
+"""
 
 from __future__ import annotations
 

@@ -42,8 +42,9 @@ class Passes:
     """The passes that `compose config` can skip."""
 
     paths: bool = True
-    """Make paths absolute. If false, paths in the project's own files are unchanged and others are relative to its
-    directory."""
+    """Make paths absolute. If false, paths in the project's main Compose files are unchanged, and paths in included or
+    extended files become relative to the project's directory.
+    """
     env_files: bool = True
     """Read the services' `env_file` and `label_file`. If false, the attributes are kept and the files are not read."""
     defaults: bool = True
@@ -73,9 +74,14 @@ def load_project(
     """Load the project that `files` describe. Later files override earlier ones, and "-" is standard input.
 
     `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
-    `COMPOSE_PROFILES`. With `strict`, warnings are errors. `use` is the caller's next step with the project: if unknown
-    keys are the only errors, it is run anyway, so that its problems are reported together with them. Raises
-    `compose.errors.ComposeErrors` with every problem found."""
+    `COMPOSE_PROFILES`. With `strict`, warnings are errors.
+
+    `use` is a function that the caller will apply to the project next, such as the conversion to specs. It is called
+    here only if loading fails and all errors are unknown keys, so that the user sees the errors of `use` in the same
+    report.
+
+    Raises `compose.errors.ComposeErrors` with every problem found.
+    """
     with _gc_disabled():
         return _Loader(files, project_directory, env_files, environ, stdin, passes, disk).load(
             project_name, profiles, strict, use
@@ -613,7 +619,9 @@ class _Loader:
         )
 
     def _content(self, node: Node) -> Content:
-        """Load the data of a secret or config. Missing data becomes an error only when it is deployed."""
+        """Load the data of a secret or config. Missing data is not an error yet: the reason is recorded, and reported
+        only if the secret or config is deployed.
+        """
         content, variable, file = node.get("content"), node.get("environment"), node.get("file")
         if content is not None:
             return Content(content.text().encode())

@@ -125,7 +125,9 @@ RULES: dict[str, Merge] = {
     "services.*.security_opt": _BY_VALUE,
     "networks.*.ipam.config": _merge_pools,
 }
-"""Maps a path pattern to its merge rule. Lists of scalars that are not listed here drop duplicates."""
+"""Maps a path pattern to its merge rule. A list of scalars that has no rule here is appended, and duplicates are
+dropped.
+"""
 
 
 _ROOT = Rules(RULES)
@@ -217,7 +219,10 @@ def settle(node: Node) -> Node:
 
 
 def drop_repeats(root: Node) -> Node:
-    """Deduplicate keyed lists within a single file too: of two entries with the same key, the last wins."""
+    """Remove duplicates from the lists whose entries are identified by a key (`_KEYED`), such as a service's ports.
+
+    Of two entries with the same key, the last wins. This applies the rule for merging files to a single file too.
+    """
     for pattern, key in _KEYED.items():
         root = changed(root, pattern, partial(_deduplicated, key=key))
     return root

@@ -497,8 +497,8 @@ class PyswarmVolume(Part, extensions=False):
     depends on how services use the volume.
     """
     copies = Int(low=1)
-    """The number of nodes that hold the data: the home node, on which the services run, and its replicas.
-    Default: `1`.
+    """The number of nodes that hold the data: the home node, on which the services run, plus the nodes that keep a
+    replica. Default: `1`.
     """
     every = SPAN
     """The time between replica updates, at least `10s`. Default: `5m`."""

@@ -23,8 +23,11 @@ def project_name(text: str) -> str:
 
 
 def named_only(root: Node, name: str, environment: Mapping[str, str]) -> Node:
-    """Apply the subset of `normalize` that `compose config --no-normalize` keeps: the project's name, variables taken
-    from the environment, and `scale` copied to `deploy.replicas`."""
+    """Apply only those steps of `normalize` that also run for `compose config --no-normalize`.
+
+    They set the project's name, fill in the variables that are taken from the environment, and copy `scale` to
+    `deploy.replicas`.
+    """
     root = changed(root, "services.*.environment", lambda node: _resolved(node, environment))
     root = changed(root, "services.*.depends_on.*", lambda node: _with_default(node, "required", True))
     root = changed(root, "services.*", _with_complete_deploy)
@@ -55,8 +58,8 @@ def _with_default(node: Node, key: str, value: str | bool | dict[str, Node]) -> 
 
 
 def _named(node: Node, project: str) -> Node:
-    """Set the `name` of each network, volume, secret or config: the name in the file, else its key if it is
-    external, else `PROJECT_KEY`.
+    """Give each network, volume, secret or config a `name` unless the file sets one. The default is the entry's key for
+    an external resource, and `<project>_<key>` for any other.
     """
     entries = dict(mapping(node))
     for key, child in entries.items():

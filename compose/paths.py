@@ -27,11 +27,11 @@ def is_remote(context: str) -> bool:
 
 
 class Resolver:
-    """Resolves the paths in one Compose file.
+    """Resolves the relative paths in one Compose file, whose directory is `base`.
 
-    Paths become absolute or, if a `project` directory is given, relative to that directory. In the latter
-    case, the paths in the project's own files (`own`), as opposed to included or extended ones, are left
-    unchanged.
+    By default, paths become absolute. If a `project` directory is given, they become relative to that directory
+    instead. They are then left unchanged if `own` is true, which marks one of the project's main files, as opposed to
+    an included or extended one.
     """
 
     def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:

@@ -173,8 +173,8 @@ def plan_stack(
 
 
 def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
-    """Return the plan with the unchanged `services` marked as updated, because the deploy would retry their
-    failed tasks.
+    """Return the plan with the named `services` marked as updated. Their specs are unchanged, but the deploy would
+    retry their failed tasks.
     """
 
     def marked(change: Change) -> Change:
@@ -412,7 +412,9 @@ def _service_change(spec: ServiceSpec, existing: Service, names: Mapping[str, st
 
 
 def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
-    """Normalize a spec for comparison by undoing what the managers add: ids in place of names, and credentials."""
+    """Normalize a service's spec for comparison with the Compose file by undoing the managers' changes: turn ids back
+    into names, and remove added data such as registry credentials.
+    """
     container = spec.task.container
     spec = with_container(spec, secrets=_by_name(container.secrets), configs=_by_name(container.configs))
     named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
@@ -430,7 +432,7 @@ def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:
 
 
 def _same_image(old: str, new: str) -> bool:
-    """Return whether `old` is the image `new`, pinned to a digest."""
+    """Return whether `new` has no digest, and equals the image reference `old` with its digest removed."""
     return "@" not in new and old.partition("@")[0] == new
 
 

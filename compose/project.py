@@ -120,7 +120,9 @@ _JSON_ONLY: Mapping[str, Mapping[str, object]] = {
     "networks": {"ipam": {}},
     "deploy": {"resources": {}, "placement": {}},
 }
-"""Empty values that only the JSON form includes, because `docker stack` refuses to read some of them back."""
+"""Empty values that are printed in JSON but omitted from YAML, because `docker stack` rejects some of them in a Compose
+file.
+"""
 
 
 def _for_yaml(value: object) -> object:
@@ -256,7 +258,9 @@ _COLLECTIONS = frozenset(
         "ulimits",
     )
 )
-"""Mappings that are omitted when empty. For other mappings, their presence is significant."""
+"""Mappings that are omitted from the output when empty. Any other mapping is printed even when empty, because its
+presence has a meaning.
+"""
 
 
 _OWN_KEYS = _COLLECTIONS | {"annotations", "storage_opt", "sysctls"}

@@ -19,8 +19,8 @@ from compose.tree import Node, Scalar
 MAX_BYTES = 4 * 1024 * 1024
 MAX_DEPTH = 64
 MAX_NODES = 150_000
-"""Maximum number of values in one file after expanding aliases. A file with a thousand large services has a
-quarter as many.
+"""Maximum number of values in one file after expanding aliases. For comparison, a file with a thousand large services
+reaches about a quarter of this limit.
 """
 MAX_PROJECT_NODES = 400_000
 
@@ -332,7 +332,10 @@ class _Reader:
         return self._add(node, done.size, done.anchor, stack)
 
     def _merge(self, entries: dict[str, Node], keys: dict[str, Position], merged: Node) -> None:
-        """Apply YAML's merge key: the mapping's own entries win, then those of the first merged mapping."""
+        """Apply YAML's merge key `<<` by adding the entries of `merged` to `entries`.
+
+        Keys that are already in `entries` are kept. If `merged` is a list of mappings, earlier ones take precedence.
+        """
         sources = merged.value if isinstance(merged.value, list) else [merged]
         for origin in sources:
             if not isinstance(origin.value, dict):

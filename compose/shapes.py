@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 else:
 
     class _Value:
-        """The run-time version of this class, which ignores its type parameter.
+        """The run-time stand-in for the generic `_Value` that type checkers see. It ignores its type parameter.
 
         Real generic classes would slow down the start of every command.
         """
@@ -62,7 +62,8 @@ class Shape(_Value[T]):
     def read(self, node: Node, path: str, report: Report) -> Node:
         """Validate `node` and return it in canonical (long) form.
 
-        An invalid value is added to `report`, and the result then still lets parsing continue.
+        An invalid value does not raise: the error is added to `report`, and a node is still returned so that parsing
+        can continue.
         """
         raise NotImplementedError
 
@@ -494,8 +495,8 @@ class MapOrList(Shape[dict[str, A]]):
         self: MapOrList[str | None], bare: None, separator: str = "=", variables: bool = False
     ) -> None: ...
     def __init__(self, bare: str | None = "", separator: str = "=", variables: bool = False) -> None:
-        """Create the parser. With `variables`, the names are environment variables, which must not end with a
-        space in the list form.
+        """Create the parser. With `variables`, the keys are names of environment variables, and a `KEY=value` entry
+        whose key ends with a space is an error.
         """
         self.bare = bare
         self._separator = separator

@@ -89,7 +89,7 @@ class Recorder:
         )
 
     def _payloads(self, project: Project, specs: StackSpecs) -> dict[str, tuple[PayloadKind, str]]:
-        """Map the path of each secret or config file to the kind and name of the object that holds its data.
+        """Map the path of each file that supplies a secret or config to that object's kind and name.
 
         A file that is also read for another purpose, such as an `env_file`, is left out.
         """
@@ -123,7 +123,9 @@ def _variables_of(
     declared: Mapping[str, model.FileObject],
     deployed: Iterable[SecretSpec | ConfigSpec],
 ) -> dict[str, str]:
-    """Map each environment variable that supplies the data of one of these secrets or configs to that object's name."""
+    """For the secrets or configs whose data comes from an environment variable, map the variable's name to the name of
+    the deployed object.
+    """
     names = {spec.name for spec in deployed}
     found = {
         each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()

@@ -99,9 +99,10 @@ def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -
 
 
 def check_templated_volume(key: str, extra: PyswarmVolume | None, project: Project, report: Report) -> None:
-    """Report an error if copies or backups are set on a volume whose name or options are templates.
+    """Report an error if `copies` or `backup` is set on a volume whose name or options contain a Go template.
 
-    Nodes create such volumes on their own, so the managers have no record to protect.
+    Each node creates such a volume by itself, so the managers have no record of it and cannot replicate it or back it
+    up.
     """
     if extra is not None and (extra.copies > 1 or extra.backup is not None):
         report.error(

@@ -1,7 +1,9 @@
 """Finds a project's files, its directory, and the variables used for interpolation.
 
-The precedence is Docker Compose's: the process's environment, then the `.env` in the directory where the search starts
-(which may set COMPOSE_FILE), then the `.env` next to the files that were found."""
+Variables have the same precedence as in Docker Compose, highest first: the process's environment, the `.env` in the
+directory where the search for Compose files starts (it may set COMPOSE_FILE), and the `.env` next to the Compose files
+that were found.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +54,7 @@ class Disk:
     def read(self, path: str, most: int) -> bytes:
         """Read at most `most` bytes from a file or pipe.
 
-        Raises OSError if a pipe sends nothing for several seconds, so that a FIFO in place of a file cannot
+        Raises OSError if a pipe sends nothing for `PIPE_PATIENCE` seconds, so that a FIFO in place of a file cannot
         block the caller.
         """
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
@@ -117,9 +119,10 @@ def begin(
     environ: Mapping[str, str],
     disk: Files = DISK,
 ) -> Start:
-    """Determine the inputs of the project that `files` describe or, without files, of the one found by searching.
+    """Determine a project's Compose files, directory and variables. If `files` is empty, search for the Compose files.
 
-    Raises ComposeErrors if there is no Compose file, or an env file is missing or malformed."""
+    Raises ComposeErrors if there is no Compose file, or an env file is missing or malformed.
+    """
     given = [Path(path).absolute() for path in env_files]
     first = _directory(files, project_directory)
     environment = load_environment(first, given, environ, disk)
@@ -166,10 +169,11 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
 def load_environment(
     directory: Path | str, env_files: Sequence[Path | str], environ: Mapping[str, str], disk: Files = DISK
 ) -> dict[str, str]:
-    """Return the variables for interpolation: `environ` and `PWD` merged over the env files. Without `env_files`, these
-    are the files in `COMPOSE_ENV_FILES`, else `.env` in `directory`.
+    """Return the variables for interpolation: those from the env files, overridden by `PWD` and `environ`.
 
-    Raises ComposeErrors if a specified file is missing or a file is malformed."""
+    If `env_files` is empty, the files named in `COMPOSE_ENV_FILES` are read, or else `.env` in `directory`. Raises
+    ComposeErrors if a specified file is missing or a file is malformed.
+    """
     paths = [str(Path(directory) / path) for path in env_files]
     if not paths:
         named = [part.strip() for part in environ.get("COMPOSE_ENV_FILES", "").split(",")]

@@ -1,9 +1,11 @@
 """Lists the Compose attributes that a stack treats differently from the specification.
 
-The table is used for warnings and for the documentation. Every attribute works as specified unless `SUPPORT`
-lists it. An attribute marked as warned is valid but has no effect or a different one, and its text says what
-pyswarm does instead. An attribute is refused if ignoring it would leave a container less protected or less
-prepared than its file specifies.
+The table `SUPPORT` is used for warnings and for the documentation. Every attribute that it does not list works as
+specified. Each entry has an explanatory text and one of three kinds:
+
+- `differs`: the attribute works, with a difference that is only documented.
+- `warned`: it has no effect or a different one, and causes a warning that says what pyswarm does instead.
+- `refused`: it is an error, because ignoring it would leave a container without protection or setup that it asks for.
 """
 
 from __future__ import annotations

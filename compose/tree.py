@@ -13,10 +13,12 @@ T = TypeVar("T")
 
 
 class Node:
-    """One value with its source position. Passes replace nodes, and never modify a node that they did not create.
+    """One YAML value with its source position. The loader's passes build new nodes instead of modifying those that they
+    are given.
 
     `value` is a scalar, a dict of nodes or a list of nodes. For a mapping, `keys` holds the position of each key. `tag`
-    is `!reset`, `!override` or "". `via` names the variables that produced the value."""
+    is `!reset`, `!override` or "". `via` names the variables that were interpolated into the value.
+    """
 
     __slots__ = ("keys", "pos", "tag", "value", "via")
 

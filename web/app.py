@@ -159,7 +159,9 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
 
 
 async def _renew(call: Call) -> web.StreamResponse:
-    """The browser reports that the user is active. Its own requests and open streams do not count as activity."""
+    """Restart the session's idle timeout. The browser calls this when the user is active; background requests and open
+    streams do not extend a session.
+    """
     await call.client.renew_session()
     return json_response({})
 

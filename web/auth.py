@@ -21,7 +21,9 @@ class SignedInUser:
     """The stacks that the role applies to; empty means all."""
 
     def may(self, needs: PersonRole) -> bool:
-        """Return whether the user's role is sufficient. The control API checks the stack."""
+        """Return whether the user's role is at least `needs`. Whether the role applies to a particular stack is checked
+        later, by the control API.
+        """
         return ROLES.index(self.role) >= ROLES.index(needs)
 
 
@@ -62,7 +64,10 @@ class Authenticator(Protocol):
         ...
 
     def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
-        """Return a key that is equal for users who may see the same objects, and a client that sees exactly those."""
+        """Return a key and a client for sharing one copy of the cluster's state among users.
+
+        Users who may see the same objects get the same key. The client can read exactly those objects.
+        """
         ...
 
 
@@ -72,7 +77,7 @@ class TokenAuth:
     kind: Literal["token", "password"] = "token"
 
     def __init__(self, client: Client, name: str, grants: Sequence[Grant] | None = None) -> None:
-        """`grants` are those of the context's user; None means an administrator."""
+        """`grants` are the roles of the user as whom the command line is connected; None means an administrator."""
         self._client = client
         self.owner = SignedInUser(name, *(highest(grants) if grants is not None else ("admin", ())))
         self._tokens: set[str] = set()

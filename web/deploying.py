@@ -41,7 +41,11 @@ MAX_BYTES = 4 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """An upload: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve", "atomic", "origin"}`."""
+    """The Compose files and deploy options that the browser uploaded.
+
+    The JSON body has the same keys as this class has fields. `files` maps each file name to its text or to
+    `{"base64": ...}`, and `main` names the Compose file among them.
+    """
 
     stack: str
     main: str
@@ -51,8 +55,10 @@ class Submission:
     """Whether to resolve image tags to digests."""
     atomic: bool = False
     origin: StackSources | None = None
-    """For the edited files of a revision: how they were loaded then. Its `root` takes the place of UPLOAD_DIR, so
-    that relative bind mounts keep their paths; nothing is read from there."""
+    """Set if the user edited the files of an earlier revision: the directory, variables and profiles with which that
+    revision was loaded. Its `root` directory is used instead of UPLOAD_DIR, so that relative bind mounts keep their
+    paths. No file is read from that directory.
+    """
 
     @property
     def root(self) -> str:
@@ -152,7 +158,9 @@ def load(given: Submission) -> Loaded:
     from compose.sources import Recorder
 
     class Sent(start.MemoryDisk):
-        """Records the requested files that are missing."""
+        """Serves the uploaded files to the loader, and records each file that the loader asks for but that was not
+        uploaded.
+        """
 
         def read(self, path: str, most: int) -> bytes:
             if not self.has(path):
@@ -270,7 +278,9 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
 
 
 def _request(given: Submission, found: Loaded, specs: StackSpecs) -> DeployRequest:
-    """Return the deploy's request. Without `resolve`, the services of an edited revision keep their digests."""
+    """Build the deploy request. If the upload edits an earlier revision and `given.resolve` is false, services with an
+    unchanged image keep their pinned digests.
+    """
     from compose.deployment import request_of
 
     resolve = "always" if given.resolve else "never" if given.origin is None else "changed"
@@ -300,8 +310,12 @@ async def plan(call: Call) -> web.StreamResponse:
 
 
 async def deploy(call: Call) -> web.StreamResponse:
-    """Deploy atomically. Pass the response's `services` to `progress` to follow the rollout or, if it is `supervised`
-    because the managers take further steps, follow the stack's history."""
+    """Deploy the uploaded files in one request to the managers.
+
+    The browser follows the rollout by passing the response's `services` to `progress`. If the response's `supervised`
+    is true, the managers still have work to do (a `pre_deploy` command, or the possible rollback of an atomic deploy),
+    so the browser follows the stack's history instead.
+    """
     given, found, specs = await _valid_specs(call)
     from compose import deployment
 

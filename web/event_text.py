@@ -1,7 +1,7 @@
 """Describe cluster events for the web UI's timeline.
 
-Agents report on a task often, so only its state changes are shown. To say what changed in another object, the formatter
-compares it with the last version that it saw.
+A task is updated often, so only changes of its state are shown. For any other object, the formatter describes what
+changed by comparing the object with the last version that it saw.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from pyswarm.status.diagnosis import can_roll_back
 from pyswarm.status.health import Health
 
 Fix = tuple[str, str]
-"""An action, and the name or id of the object that it applies to; "" if it needs none."""
+"""One button: its action, and the name or id of the object that the action applies to ("" if it needs no object)."""
 
 _NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED, Code.NODE_GONE)
 _NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)
@@ -24,7 +24,9 @@ _BY_CODE: Mapping[str, tuple[str, str]] = {
     Code.NODE_UNHEALTHY: ("open_nodes", ""),
     Code.DISK_FULL: ("open_images", ""),
 }
-"""For a reason code: the action, and the name of the reason's argument that it applies to."""
+"""Maps a reason code (why a service is unhealthy) to the button's action, and to the name of the reason's argument that
+identifies the action's object ("" if there is none).
+"""
 
 
 def for_service(service: Service, health: Health) -> Sequence[Fix]:

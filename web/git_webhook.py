@@ -1,4 +1,4 @@
-"""Receives the webhooks of git servers. They have no session: the leader checks their signature."""
+"""Receives the webhooks of git servers. These requests need no sign-in: the leader verifies their signature instead."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MAX_BODY = 2 * 1024 * 1024
 
 
 def add_route(app: web.Application, client: Client) -> None:
-    """Serve `POST /hooks/git/STACK`. `client` is the manager's own."""
+    """Serve `POST /hooks/git/STACK`. `client` calls the control API as the manager itself, not as a signed-in user."""
 
     async def receive(request: web.Request) -> web.StreamResponse:
         def header(name: str) -> str:

@@ -68,7 +68,9 @@ class Rows:
 
 
 async def _logs_request(call: Call) -> LogsRequest:
-    """Build the request for the services, tasks and stacks named by `of`; for all if there is none."""
+    """Build the logs request for the services, tasks and stacks named in the query parameter `of`. Without that
+    parameter, the request covers all logs.
+    """
     services, tasks = await chosen(call.client, call.texts("of"))
     if call.texts("of") and not services and not tasks:
         raise Invalid("no service, task or stack with that name has logs")
@@ -92,8 +94,11 @@ def _number(call: Call, name: str) -> float:
 
 
 async def history(call: Call) -> web.StreamResponse:
-    """Return the last lines before the time `before`, filtered by `find`. The response's `before` is the cursor for
-    the previous page, or null at the start of the logs."""
+    """Return one page of log history: the last lines before the time in the query parameter `before` that contain the
+    text in `find`.
+
+    The response's `before` field is the cursor for the next older page, or null at the start of the logs.
+    """
     wanted, before = await _logs_request(call), _number(call, "before")
     find = call.text("find").casefold()
     rows, warnings = Rows(), list[str]()
@@ -135,8 +140,11 @@ class _Batch:
 
 
 async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Batch:
-    """Read the last lines of each task up to a time. A busy task's lines reach less far back than a quiet one's, so
-    anything older than the busiest task's first line is left for the next page. That avoids gaps."""
+    """Read each task's last `tail` lines up to the time `before`.
+
+    The same number of lines covers less time for a busy task than for a quiet one. To avoid gaps, the batch covers only
+    the period for which the lines of every task are complete. Older lines are left for the next page.
+    """
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
     found: list[LogMessage] = []
     warnings: list[str] = []
@@ -158,7 +166,7 @@ async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: 
 
 
 def _to_seconds(nanos: int) -> float:
-    """Return the earliest float of seconds that is not before `nanos`: requests give times as floats."""
+    """Convert nanoseconds to seconds as a float, rounding up, because log requests give times as floats."""
     seconds = nanos / 1e9
     while round(seconds * 1e9) < nanos:
         seconds = math.nextafter(seconds, math.inf)

@@ -39,7 +39,11 @@ HSTS = f"max-age={30 * 24 * 3600}"
 
 
 def any_host(name: str) -> bool:
-    """Accept any host name. An attacker's name that resolves to this manager has no valid certificate and no cookie."""
+    """Accept any Host header.
+
+    DNS rebinding is not a risk here: if an attacker's host name resolves to this manager, the TLS certificate is not
+    valid for that name, and the browser sends no session cookie to it.
+    """
     del name
     return True
 
@@ -57,7 +61,10 @@ class Certificate:
         self.renew()
 
     async def add_hsts(self, request: web.Request, response: web.StreamResponse) -> None:
-        """Ask browsers to always use TLS. Not with the node's certificate: HSTS forbids accepting an unknown one."""
+        """Add the HSTS header, which makes browsers always use TLS, but only with a certificate from `--ui-cert`.
+
+        Browsers do not trust the node's own certificate, and HSTS would stop users from accepting it manually.
+        """
         del request
         if self.custom:
             response.headers["Strict-Transport-Security"] = HSTS
@@ -76,7 +83,7 @@ class Certificate:
 
 
 class IdleConnections:
-    """Closes connections that have sent no request by the second check."""
+    """Closes connections that have never sent a request, once two consecutive calls of `close_idle` have seen them."""
 
     def __init__(self, app: web.Application) -> None:
         self._used: WeakSet[asyncio.BaseTransport] = WeakSet()

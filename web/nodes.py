@@ -49,7 +49,7 @@ async def set_labels(call: Call) -> web.StreamResponse:
 
 
 async def removal(call: Call) -> web.StreamResponse:
-    """Return the warnings about volumes that removing the node would give."""
+    """Preview the removal of a node: return the warnings about the volumes that it would affect."""
     client, node = call.client, await call.get_object(Node)
     warnings = removal_warnings(node, await client.nodes(), await client.volumes(), await client.services())
     return json_response({"warnings": warnings})

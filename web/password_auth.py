@@ -71,7 +71,10 @@ class PasswordAuth:
         return await self.user(user.session, refresh=True) if isinstance(user, SignedIn) else None
 
     def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
-        """Users with a cluster-wide role see everything, so they share this process's own client."""
+        """Return the key and client for sharing the cluster's state among users (see `Authenticator.view`).
+
+        Users with a cluster-wide role see everything, so they all get the same key and this process's own client.
+        """
         if isinstance(user, SignedIn) and any(not grant.stack for grant in user.grants):
             return "everything", self._client
         return user, self.client(user)

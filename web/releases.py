@@ -26,8 +26,9 @@ from web.request import Call, Route, json_response
 
 
 async def history(call: Call) -> web.StreamResponse:
-    """Return the revisions and broken commits, newest first, with the numbers of the current revision and of the
-    default rollback target."""
+    """Return a stack's revisions, newest first, with the numbers of the current revision and of the default rollback
+    target. The list includes the git commits that failed before they could become a revision.
+    """
     name = call.part("name")
     revisions = await call.client.revisions(name)
     entries = with_broken_commits(name, revisions, await call.client.git_sources())

@@ -20,7 +20,10 @@ async def repositories(call: Call) -> web.StreamResponse:
 
 
 def _outcome(source: GitSource, newest: StackRevision | None) -> str:
-    """Return the state of the revision that the last commit made, or what has replaced it since."""
+    """Return the state of the revision that was deployed from the repository's last commit.
+
+    If the stack has a newer revision, return "rolled back" if that revision is a rollback, and "replaced" otherwise.
+    """
     if newest is None or newest.number == source.revision:
         return newest.state if newest else ""
     return "rolled back" if newest.restores else "replaced"

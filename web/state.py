@@ -50,7 +50,9 @@ def invite(app: web.Application, user: SignedInUser) -> None:
 
 
 def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
-    """Return the cleanup context that owns the watches for the application's lifetime."""
+    """Return an aiohttp cleanup context that creates the application's `Watches` (its shared copies of the cluster's
+    state) at startup, and closes them at shutdown.
+    """
 
     async def cleanup_context(app: web.Application) -> AsyncIterator[None]:
         app[KEY] = watches = Watches(auth, clock)
@@ -61,8 +63,11 @@ def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], A
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Stream the state until the user's permissions change. The watch is shared, so the managers cannot end it for
-    one user."""
+    """Stream the cluster's state to one browser, and fail when the user's permissions change.
+
+    Several users share one event stream from the managers, so the managers cannot cut off a single user. This handler
+    therefore watches the user's permissions itself.
+    """
     user = await call.auth.refresh(call.user)
     if user is None:
         raise PermissionDenied(PERMISSIONS_CHANGED)
@@ -80,7 +85,9 @@ async def follow(call: Call) -> web.StreamResponse:
 
 
 async def _wait_for_permission_change(call: Call, user: SignedInUser) -> None:
-    """Return when the user's permissions change or their session ends, as seen on a stream of their own."""
+    """Return when the user's permissions change or their session ends. This opens a separate event stream as that user,
+    and checks the permissions at each event.
+    """
     while True:
         events = cast(
             "AsyncGenerator[EventMessage]", call.client.events([("type", "cluster")], snapshot=True)

@@ -13,8 +13,11 @@ from web.request import Call, Route
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Stream the usage of all machines, nodes and services. `service=ID` adds that service's tasks, and `hour=ID`
-    adds that object's last hour."""
+    """Stream the resource usage of each service, of each node's containers, and of each node's whole machine.
+
+    The query parameter `service=ID` adds the usage of that service's tasks, and `hour=ID` adds that object's history
+    for the last hour.
+    """
     with_history = frozenset(call.texts("hour"))
     stream = cast("AsyncGenerator[FiguresResponse]", call.client.figures(call.texts("service")))
     async with call.socket() as socket, aclosing(stream) as found:
@@ -35,7 +38,10 @@ def _serialize_usages(uses: Iterable[Use], with_history: Collection[str]) -> dic
 
 
 def _serialize_usage(use: Use, with_past: bool) -> dict[str, object]:
-    """Return cores and bytes. Only the managers' first message has the last hour."""
+    """Serialize one object's usage: CPU in cores, and memory and disk in bytes.
+
+    `with_past` adds the history of the last hour, which the managers send only in a stream's first message.
+    """
     found: dict[str, object] = {"cpu": use.cpu, "memory": use.memory}
     if use.disk_size:
         found |= {"disk": use.disk, "disk_size": use.disk_size}

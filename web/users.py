@@ -38,7 +38,9 @@ async def remove(call: Call) -> web.StreamResponse:
 
 
 async def set_password(call: Call) -> web.StreamResponse:
-    """Set a password and end the user's sessions. Non-administrators can set only their own, with the current one."""
+    """Set a user's password and end that user's sessions. Non-administrators can change only their own password, and
+    must give the current one.
+    """
     given = await call.body()
     await call.client.set_password(
         _text(given, "password"), name=_text(given, "name"), current=_text(given, "current")

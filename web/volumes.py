@@ -48,7 +48,9 @@ async def move(call: Call) -> web.StreamResponse:
 
 
 async def fail_over(call: Call) -> web.StreamResponse:
-    """Make another node the volume's home without copying, because the current home is down."""
+    """Make another node the volume's home node without copying any data. Raises Conflict unless the current home node
+    is down.
+    """
     volume, target = await call.get_object(Volume), await _target(call)
     if any(node.id == volume.node_id for node in await ready(call.client)):
         raise Conflict(

@@ -42,7 +42,7 @@ SIGN_IN_TIMEOUT = 60.0
 
 
 Ref = tuple[str, str]
-"""Kind and id."""
+"""Identifies a cluster object: (kind, id)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +51,12 @@ class Status:
 
     progress: Mapping[str, Any] | None
     answer: diagnosis.Answer | None
-    """None if the object is healthy."""
+    """The diagnosis of the object's problem, as in `pyswarm why`; None if the object is healthy."""
     fixes: Sequence[Fix] = ()
     notice: str = ""
     """A notice about a healthy service, such as that its last update was rolled back."""
     going: bool = False
-    """Whether the object is only converging or has a minor warning."""
+    """Whether the problem is minor: a service that is still converging, or a node that has only a warning."""
 
 
 class Viewer:
@@ -68,19 +68,24 @@ class Viewer:
         self.refs: set[Ref] = set()
         self.statuses: set[Ref] = set()
         self.lost: str | None = None
-        """Why the managers are unreachable; "" once they are back, None if that has not changed."""
+        """The change in the connection to the managers that the browser must be told about: the error text if they
+        became unreachable, "" if they are reachable again, or None if nothing changed.
+        """
         self.wakeup = asyncio.Event()
 
 
 class Watch:
-    """The cluster's state as one set of users may see it. It is kept only while a browser is connected."""
+    """A live copy of the cluster's state, shared by all users who may see the same objects.
+
+    It is kept only while a browser is connected.
+    """
 
     def __init__(self, client: Client, clock: Clock) -> None:
         self._client = client
         self._clock = clock
         self._objects: dict[str, dict[str, Object]] = {}
         self._tasks: dict[str, dict[str, Task]] = {}
-        """By service."""
+        """The tasks, by service id and then by task id."""
         self._statuses: dict[Ref, Status] = {}
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
@@ -228,8 +233,11 @@ class Watch:
         self._objects.setdefault(kind, {})[obj.id] = obj
 
     def _with_spec(self, task: Task) -> Task:
-        """Fill in the spec that managers leave out of a task: its service's current one. Thousands of tasks share
-        that object, and later versions of the service are compared with it."""
+        """Return the task with its service's spec filled in, if the task runs the service's current spec version.
+
+        The managers omit the spec from such tasks. Thousands of tasks then share one spec object. The spec is needed to
+        compare the task with later versions of the service.
+        """
         service = self._objects.get("service", {}).get(task.service_id)
         if not isinstance(service, Service) or service.spec_version != task.spec_version:
             return task

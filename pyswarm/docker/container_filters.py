@@ -23,7 +23,7 @@ from pyswarm.status.container_state import STATES, State, health, state
 Ports = Sequence[tuple[int, str]]
 """A list of (port number, protocol)."""
 Place = tuple[float, str]
-"""A container's sort key in a list."""
+"""A container's sort key in a newest-first list, used to evaluate the `before` and `since` filters."""
 T = TypeVar("T")
 
 
@@ -142,8 +142,11 @@ def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
 
 
 def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
-    """Return whether the filters also select containers that are not running, as `--all` does. Only a `status` filter
-    does. A filter on the exit code or `before` does not, because the listed containers are often removed next."""
+    """Return whether the filters imply `--all`, so that containers that are not running are listed too.
+
+    Only a `status` filter implies it. A filter on the exit code or `before` deliberately does not, because the output
+    of such a listing is often used to remove containers.
+    """
     return any(key == "status" for key, _ in pairs)
 
 
@@ -163,8 +166,10 @@ def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
 
 
 class Between:
-    """Resolves the `before` and `since` filters to bounds in a newest-first list of containers. Every container must be
-    passed to it first, in any order."""
+    """Resolves the `before` and `since` filters to bounds in a newest-first list of containers.
+
+    Call `see` for every container, in any order, and then `bounds`.
+    """
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]

@@ -13,8 +13,9 @@ LENT_TO = "pyswarm.lent-to"
 """Label that shares a network, volume, secret or config with other stacks. Its value is a comma-separated list of the
 stacks whose operators may use the object, or `*` for all."""
 KEPT_OF = "pyswarm.kept-of"
-"""Label on a volume that preserves a node's old data after a copy from another node replaced it. Its value is the
-original volume's name."""
+"""Label for a volume that was created to preserve a node's old data when a copy from another node replaced that data.
+Its value is the name of the original volume.
+"""
 PROJECT_LABEL = "com.docker.compose.project"
 """Docker Compose's project label, set on each container."""
 

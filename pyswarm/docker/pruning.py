@@ -12,8 +12,11 @@ from pyswarm.docker.time_parsing import moment
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """Selects objects created before a time that have all `labels` and none of `without`. A label is `key` or
-    `key=value`."""
+    """The parsed filters of a prune command.
+
+    They select the objects that were created before the time `before`, have all of `labels`, and have none of the
+    labels in `without`. Each label is given as `key` or `key=value`.
+    """
 
     before: float | None = None
     labels: tuple[str, ...] = ()

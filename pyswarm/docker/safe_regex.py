@@ -1,7 +1,9 @@
 """Safely matches untrusted regular expressions, as used by Docker's name filters. Does no I/O.
 
-Python's matcher backtracks, which could keep a manager busy indefinitely. Here each part of an expression maps a
-position in the name to the positions where it can end, and is evaluated once per position."""
+Python's matcher backtracks, so a crafted expression could keep a manager busy indefinitely. This matcher does not
+backtrack. It compiles each part of the expression to a function that takes a start position in the name and returns all
+positions at which that part can end, and evaluates each function only once per position.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ Step = Callable[[int], frozenset[int]]
 """A compiled part of a regular expression: a function from a start position in the name to the positions at which that
 part can end."""
 LONGEST = 1000
-"""Maximum length of an expression with repetition, alternation or classes."""
+"""Maximum length of an expression that uses repetition, alternation or character classes. A longer one matches
+nothing.
+"""
 _TOKEN = re.compile(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\\.|\(\?:|(?:[*+?]|\{\d+(?:,\d*)?\})\??|.", re.DOTALL)
 _REPEAT = re.compile(r"(?:([*+?])|\{(\d+)(,?)(\d*)\})\??")
 _CHOICE = re.compile(r"[*+?{|(\[]")

@@ -132,8 +132,10 @@ def stop(config: NodeConfig) -> None:
 
 
 def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
-    """Start or stop this node's manager to match the role in the settings, which are already saved. A stopped manager's
-    data is deleted, because the other managers have it too."""
+    """Start or stop this node's manager daemon to match `config.role`. The caller must have saved the settings.
+
+    On a worker, the manager's data is deleted as well, because the remaining managers have their own copies.
+    """
     alive = bool(supervisor.holder(config.run / "manager.lock"))
     left = alive or (config.state / "etcd").exists() or (config.state / "manager").exists()
     if only_if_needed and (alive if config.role == "manager" else not left):

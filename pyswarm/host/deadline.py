@@ -13,13 +13,16 @@ from contextlib import suppress
 from pathlib import Path
 
 SAMPLE_PERIOD = 0.7
-"""Seconds between two samples. Not a divisor of the daemons' timer periods, so samples do not keep hitting those."""
+"""Seconds between two checks of whether the processes are busy. The value does not divide the periods of the daemons'
+own timers, so that the checks do not keep coinciding with the daemons' periodic work.
+"""
 MAX_GAP = 10.0
 """The most seconds that one sample can add to the idle time. A longer gap between samples means that the waiting
 process itself was stalled."""
 BUSY_FACTOR = 20
-"""If the processes stay busy for this many times the time limit, they are assumed to be in an endless loop or stuck on
-a dead disk, and the deadline expires anyway."""
+"""The deadline expires after this multiple of the time limit even if the processes are still busy. They are then
+assumed to be in an endless loop or stuck on a dead disk.
+"""
 
 
 class IdleDeadline:

@@ -45,9 +45,11 @@ def raise_file_limit() -> None:
 
 
 def is_scarce(descriptor: int) -> bool:
-    """Return whether a newly opened file descriptor shows that the process is running short of them: its number is in
-    the last quarter of the open file limit, which optional features must leave free. The kernel always gives out the
-    lowest free number."""
+    """Return whether the process is running short of file descriptors, judging by the number of a newly opened one.
+
+    The kernel always gives out the lowest free number, so a number in the last quarter of the open file limit means
+    that three quarters are in use. Optional features must leave that last quarter free.
+    """
     return descriptor >= resource.getrlimit(resource.RLIMIT_NOFILE)[0] * 3 // 4
 
 
@@ -59,25 +61,31 @@ def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_inst
 
 
 def keep_threads_at_fork() -> None:
-    """Turn off gRPC's fork support, which stops its threads before each fork and restarts them afterwards.
+    """Turn off gRPC's fork support, which stops gRPC's threads before each fork and restarts them afterwards.
 
-    That support is for child processes that keep using gRPC, whereas ours exec immediately. If the machine has run out
-    of processes, it also blocks the whole process until some are free, and leaves gRPC without threads."""
+    Only child processes that keep using gRPC need it, and pyswarm's children exec immediately. It is also harmful when
+    the machine has run out of processes: it blocks the whole daemon until some are free, and leaves gRPC without
+    threads.
+    """
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
 
 
 def lacking(error: BaseException) -> bool:
     """Return whether the error means that a resource is exhausted (descriptors, processes, memory, disk space) or the
-    disk is read-only. Such an operation may succeed later, and was not wrong in itself."""
+    disk is read-only. The failed operation was valid, and may succeed if it is retried later.
+    """
     if isinstance(error, OSError):
         return error.errno in _EXHAUSTED
     return isinstance(error, MemoryError) or "can't start new thread" in str(error)
 
 
 async def restart_after_thread_exhaustion() -> None:
-    """Watch for the machine running out of threads, and exit (to be restarted) once it has recovered. gRPC does not
-    recover from a refused thread: its calls hang forever, even past their deadlines. A daemon's state survives its
-    restart."""
+    """Watch for the machine running out of threads. Once threads can be started again, exit so that this daemon is
+    restarted.
+
+    The restart is needed because gRPC does not recover from a failure to start a thread: its calls hang forever, even
+    past their deadlines. A daemon loses no state by restarting.
+    """
     refused = False
     while True:
         await asyncio.sleep(in_step(LOOK_FOR_THREADS))

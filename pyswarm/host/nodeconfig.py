@@ -1,10 +1,10 @@
 """A node's settings (addresses, ports, identity, paths): written by `init` and `join`, and read by its daemons.
 
-<state>/node.json        this file's NodeConfig
+<state>/node.json        the settings (`NodeConfig`)
 <state>/certs/           ca.pem, node.pem, node.key: the node's identity (0600)
 <state>/etcd/            the manager's Raft log and data
-<state>/manager/         the store's encryption key (0600; under the unlock key with autolock), the first manager's
-                         bootstrap record
+<state>/manager/         the store's encryption key (0600; with autolock, itself encrypted with the unlock key),
+                         and the first manager's bootstrap record
 <state>/agent/           tasks, volumes and images of the node agent
 <state>/log/             logs of the daemons, unless systemd runs them
 <run>/                   a tmpfs of pyswarm's own: sockets, pid files, bundles, secrets in use
@@ -95,8 +95,9 @@ class NodeConfig:
     docker_addr: str = ""
     """host:port at which Docker's clients are served over mutual TLS while this node is a manager; "" disables it."""
     docker_swarm: bool = False
-    """Whether `docker swarm leave` and `docker swarm init` work on this machine. Leaving deletes everything in the
-    swarm."""
+    """Whether Docker's clients may run `docker swarm leave` and `docker swarm init` against this node (set by
+    `init --docker-swarm`). Leaving deletes everything that belongs to the swarm.
+    """
     service_manager: str = "supervisor"
     """What restarts the daemons: `systemd` or `supervisor`."""
 
@@ -187,8 +188,11 @@ def locked(config: NodeConfig) -> bool:
 
 
 def keep_node_key(path: Path) -> None:
-    """Replace the symlink at `path` with a copy of the node's private key. With autolock, the key is on the tmpfs and
-    `path` links to it. Raises Fatal if the link's target is missing."""
+    """If `path` is a symlink to the node's private key, replace it with a regular file that holds the key.
+
+    Such a link exists with autolock, which keeps the decrypted key only on the tmpfs. Raises Fatal if the link's target
+    is missing, as it is while the manager is locked.
+    """
     if not path.is_symlink():
         return
     try:

@@ -1,7 +1,7 @@
-"""Counts and times the calls of a daemon's parts, for the benchmarks.
+"""Counts and times method calls in a daemon, for the benchmarks.
 
-It is off unless PYSWARM_SPANS names a directory when the daemon starts. Then the parts that are wrapped with `timed`
-are measured, and SIGUSR1 writes the totals since the previous signal to `<dir>/<name>.json`.
+Measuring is off unless PYSWARM_SPANS names a directory when the daemon starts. When it is on, the methods that are
+wrapped with `timed` are measured, and each SIGUSR1 writes the totals since the previous signal to `<dir>/<name>.json`.
 If PYSWARM_STALLS is set too, that file also has the longest stall of the daemon's event loop.
 """
 
@@ -49,7 +49,9 @@ def write_on_signal(name: str) -> None:
 
 
 def watch_stalls() -> None:
-    """Record the most CPU time that the running event loop uses between two ticks of a fast timer."""
+    """Record the longest stall of the running event loop, if PYSWARM_STALLS is set. A stall is measured as the CPU time
+    used between two ticks of a fast timer.
+    """
     loop = asyncio.get_running_loop()
 
     def tick(before: float) -> None:

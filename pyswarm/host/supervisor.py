@@ -173,7 +173,7 @@ def ensure(state: Path, run: Path) -> None:
 
 
 async def keep(state: Path, run: Path) -> None:
-    """Run in each daemon: start a new supervisor as soon as the current one exits."""
+    """Start a new supervisor whenever the current one exits. Every daemon runs this as a background task."""
     import asyncio
 
     loop = asyncio.get_running_loop()
@@ -197,7 +197,9 @@ async def keep(state: Path, run: Path) -> None:
 
 
 def _detach() -> None:
-    """Fork and exit in the parent, because the process that started this one waits for it."""
+    """Move the supervisor to the background if PYSWARM_DETACH is set: fork, and exit in the parent. `ensure`, which
+    starts the supervisor, waits for that exit.
+    """
     if os.environ.pop("PYSWARM_DETACH", "") and os.fork():
         os._exit(0)
 

@@ -1,6 +1,7 @@
-"""pyswarm's own tmpfs, for everything that may hold a secret. /run is on disk on some machines.
+"""pyswarm's own tmpfs, for everything that may hold a secret. /run is not enough, as it is on disk on some machines.
 
-`python -m pyswarm.host.tmpfs DIR` mounts it unless it is mounted. The daemons' units run that before they start.
+`python -m pyswarm.host.tmpfs DIR` mounts the tmpfs unless it is already mounted. The daemons' systemd units run this
+command before they start.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """Extracts untrusted tar archives so that nothing is written outside the target directory.
 
-Python has filters for this since 3.11.4, but Debian 12's is older, so their rules are implemented here too: leading
-slashes are stripped, paths outside the target are refused, and special mode bits and write permission for group and
-others are cleared. With `unpack_data`, only files, directories and links that stay inside the target are accepted."""
+Python's tarfile has extraction filters for this since 3.11.4. Debian 12 ships an older Python, so this module also
+implements the filters' rules itself: leading slashes are stripped, paths outside the target are refused, and special
+mode bits and write permission for group and others are cleared. With `unpack_data`, only files, directories and links
+that stay inside the target are accepted.
+"""
 
 from __future__ import annotations
 

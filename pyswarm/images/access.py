@@ -88,9 +88,11 @@ def without_password(url: str) -> str:
 
 
 def certificate_directory(host: str) -> Path | None:
-    """Return the directory with a registry's CAs (`*.crt`) and client certificate (`NAME.cert`, `NAME.key`).
+    """Return the directory with a registry's CAs (`*.crt`) and client certificate (`NAME.cert`, `NAME.key`), or None.
 
-    These are the places where buildah looks, in its order. Docker uses the last one."""
+    This searches the same `certs.d` directories as buildah, in the same order. The last, under /etc/docker, is
+    Docker's.
+    """
     parents = (Path.home() / ".config" / "containers", Path("/etc/containers"), Path("/etc/docker"))
     for parent in parents:
         with suppress(OSError):  # /etc/docker may be readable only by root

@@ -1,15 +1,16 @@
 """The listing of a build context: every file's type, mode, modification time and content digest.
 
-A client and a node compare listings to find the files that must be sent, and the node derives its cache keys from one.
-A listing is compared in parts, so that a small change costs little traffic in a context of any size.
+A client and a node compare their listings to find the files that must be sent, and the node derives its build cache
+keys from the listing. A listing is split into parts that are compared by digest, so that a small change costs little
+traffic in a context of any size.
 
-The node keeps a copy of the context, called its mirror. In the protocol that updates it, each list of messages ends
-with an empty one:
+The node keeps a copy of the context, called its mirror. The mirror is updated in four steps. In each step, one side
+sends a series of messages followed by an empty message:
 
     node:    the digest of each part of its mirror's listing
     client:  each part that differs, as JSON `[number, {path: entry}]`
     node:    the paths of the files whose content it lacks, as JSON lists
-    client:  those files, in order, as frames of FRAME and that many bytes; an empty frame ends a file
+    client:  those files, in order, as chunks that each start with their length (`FRAME`); length 0 ends a file
 """
 
 from __future__ import annotations
@@ -136,8 +137,12 @@ def _components(source: str) -> Sequence[str]:
 
 
 def _regex(components: Sequence[str], below: str) -> str:
-    """Return a regular expression for the paths that a pattern matches and their parents. A component matches by its
-    text before the first and after the last wildcard, which may match too much but never too little."""
+    """Return a regular expression that matches the paths selected by a COPY source pattern, and their parent
+    directories.
+
+    In each path component, everything from the first wildcard to the last is treated as a single `*`. The result may
+    therefore match too many paths, but never too few.
+    """
     tail = below
     for component in reversed(components):
         first, *rest = map(re.escape, re.split("[*?]", component))

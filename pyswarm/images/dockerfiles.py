@@ -16,7 +16,9 @@ _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwri
 STEP_LINE = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 """The line of a build's output that begins a step. The groups are its position, such as `2/5`, and its instruction."""
 PACKED = ".pyswarm-contexts"
-"""The directory of a context archive that holds the additional contexts. Requests name them by their archive paths."""
+"""The directory, inside the archive of a build context, that holds the additional build contexts. A build request
+refers to each of them by its path in the archive, such as `.pyswarm-contexts/0`.
+"""
 
 
 def global_arguments(dockerfile: Sequence[Instruction], given: Mapping[str, str]) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""The files of a build context: its Dockerfile, and those that its `.dockerignore` leaves in."""
+"""Selects the files of a build context: its Dockerfile, and the files that its `.dockerignore` does not exclude."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 
 
 def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
-    """Return the ignore file that applies: the Dockerfile's own, or else the context's."""
+    """Return the ignore file that applies: `<Dockerfile name>.dockerignore`, or else `.dockerignore`; None if neither
+    exists.
+    """
     candidates = (context / f"{dockerfile or 'Dockerfile'}.dockerignore", context / ".dockerignore")
     return next((file for file in candidates if file.is_file()), None)
 

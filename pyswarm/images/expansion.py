@@ -41,8 +41,9 @@ class _Scanner:
         return found[0] if found else ""
 
     def until(self, end: str, *, keep_escapes: bool = False) -> str:
-        """Expand variables in the text up to and including the character `end`; with "", expand to the end of the
-        text."""
+        """Read up to the next `end` character, and return the text before it with its variables expanded. The `end`
+        character is consumed. If `end` is "", read all remaining text.
+        """
         parts: list[str] = []
         while (char := self._next()) != end:
             if not char:

@@ -43,14 +43,17 @@ class Reference:
 
     @property
     def pull_name(self) -> str:
-        """Return the reference to request from a registry. It has only the digest if there is one, and otherwise the
-        tag."""
+        """Return the reference to request from a registry: `repository@digest` if there is a digest, and otherwise
+        `repository:tag`.
+        """
         return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
 
     @property
     def made_name(self) -> str:
-        """Return the name under which the node's image store keeps an image that was built in the cluster with this
-        reference."""
+        """Return this image's name in a node's image store if it was built in the cluster rather than pulled.
+
+        For example, a built `app:1` is stored as `localhost/app:1`.
+        """
         return other_spelling(self._stored_name) if self.domain == HUB_DOMAIN else self._stored_name
 
     @property

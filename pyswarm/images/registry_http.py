@@ -80,8 +80,11 @@ def challenges(headers: Sequence[str]) -> Sequence[Challenge]:
 
 
 def same_server(first: str, second: str) -> bool:
-    """Return whether credentials for the first URL may also be sent to the second: it must have the same host and port,
-    or use HTTPS on the same host."""
+    """Return whether credentials for the first URL may also be sent to the second.
+
+    Both must have the same host. They must also have the same scheme and port, except for an upgrade from HTTP on port
+    80 to HTTPS on port 443.
+    """
     one, other = (urllib.parse.urlsplit(url) for url in (first, second))
     try:
         ports = [each.port or _PORTS.get(each.scheme) for each in (one, other)]

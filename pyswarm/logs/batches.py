@@ -16,7 +16,9 @@ from pyswarm.api import LogMessage
 
 @dataclass(slots=True)
 class Moments:
-    """Parses timestamps. Caches the last second, which most lines share."""
+    """Parses the timestamps of log lines. It caches the most recently parsed date and time without the fraction,
+    because consecutive lines are usually written in the same second.
+    """
 
     _second: bytes = b""
     _zone: bytes = b""

@@ -26,7 +26,9 @@ class Mark(NamedTuple):
 
 
 class Position:
-    """The position in the logs of one request."""
+    """Tracks which lines of one logs request have been delivered, so that the request can be resumed after an
+    interruption.
+    """
 
     def __init__(self, request: LogsRequest) -> None:
         self._request = request
@@ -38,8 +40,9 @@ class Position:
         self._first: dict[tuple[str, str], LogMessage] = {}
         """The first delivered line, by task and stream."""
         self._tails: dict[tuple[str, str], LogMessage] = {}
-        """The first delivered line, by task and stream, for streams where `--tail` may have cut into a group of lines
-        with the same timestamp."""
+        """The first delivered line, by task and stream. Set only for streams whose `--tail` may have started in the
+        middle of a group of lines with the same timestamp.
+        """
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
@@ -74,12 +77,15 @@ class Position:
         return True
 
     def _before_the_tail(self, key: tuple[str, str], message: LogMessage) -> bool:
-        """Return whether a line that is received again after resuming comes before the first line that `--tail`
-        delivered.
+        """Help `is_new` skip repeated lines if `--tail` started in the middle of a group of lines with one timestamp.
 
-        A tail can start anywhere in a group of lines with one timestamp, and always includes the group's last line. So
-        if the resent group starts with a different line than the one delivered first, none of its lines is new.
-        Identical lines cannot be distinguished."""
+        After resuming, the whole group is sent again, including the lines before the tail, so counting lines is not
+        enough. A tail always includes the group's last line. So if the resent group starts with a different line than
+        the tail did, none of its lines is new, and the whole group is marked as delivered.
+
+        Returns True for a line of the group that is identical to the tail's first line. Such a line is always skipped,
+        because identical lines cannot be distinguished.
+        """
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False

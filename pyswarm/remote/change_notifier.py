@@ -1,4 +1,4 @@
-"""Wakes a caller that polls the cluster for a condition when it is time to check again."""
+"""Tells a caller that polls the cluster when to check again: soon after a cluster event, and at least once a second."""
 
 from __future__ import annotations
 
@@ -10,17 +10,20 @@ from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError
 
 SOONEST = 0.05
-"""Minimum seconds between checks, however much changes."""
+"""Minimum seconds between checks, no matter how many events arrive."""
 LATEST = 1.0
-"""Maximum seconds between checks, since time also matters and the event stream may be broken."""
+"""Maximum seconds between checks. A condition can become true just because time passes, and the event stream may be
+broken.
+"""
 
 
 class ChangeNotifier:
-    """Listens for events until it is closed."""
+    """Listens for cluster events in the background until it is closed. Each event wakes the caller of `wait`."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
-        """`events` opens an event stream. Each stream must start with an event, so that changes made before it was
-        opened are not missed."""
+        """`events` is a function that opens an event stream. Each stream must send an event as soon as it is opened.
+        That event triggers a check, which catches the changes made while no stream was open.
+        """
         self._changed = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")

@@ -1,6 +1,8 @@
 """A minimal client of a Docker daemon's Engine API on a Unix socket, for `pyswarm migrate`.
 
-Paths have no version, so each daemon answers in its own. Only fields that are the same since Docker 20.10 are used."""
+Request paths have no version prefix, so each daemon answers in its own API version. Only fields that have not changed
+since Docker 20.10 are used.
+"""
 
 from __future__ import annotations
 

@@ -60,9 +60,12 @@ async def ask(
     data: AsyncIterator[bytes] | None = None,
     say: Say = _ignore_progress,
 ) -> Any:
-    """Send a command of `pyswarm.api.node_commands`, or a verb with arguments, to a node's agent and return the result.
-    `node` is a node id, or "" for the connected manager's node. `data` is streamed after the request, and `say`
-    receives progress lines. Raises the agent's error."""
+    """Send a command to a node's agent and return the result. Raises the agent's error.
+
+    `verb` is a request object from `pyswarm.api.node_commands`, or a command name whose arguments are in `args`. `node`
+    is a node id, or "" for the node of the manager that the client is connected to. `data` is streamed after the
+    request, and `say` receives progress lines.
+    """
     async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
         async for reply in replies:
             if reply.kind == "progress":
@@ -95,8 +98,10 @@ async def converse(
     say: Say = _ignore_progress,
 ) -> Answer:
     """Send a command to a node's agent like `ask`, for a command whose input depends on the data that the agent sends.
-    `dialogue` yields the input, and is given a function that returns the agent's next message. Raises the error of the
-    agent or of `dialogue`."""
+
+    `dialogue` is an async generator function that yields the data to send. Its argument is a function that returns the
+    agent's next message. Raises the error of the agent or of `dialogue`.
+    """
     import asyncio
 
     from pyswarm.concurrency import run_concurrently, until_first
@@ -213,8 +218,10 @@ async def _replies(
 
 
 def packed(container: Task) -> str:
-    """Encode a standalone container as an argument for a node command. It is serialized as the task for its next run,
-    with the container's id."""
+    """Encode a standalone container as a string argument for a node command.
+
+    `container` is a `Task` that describes how the container would run, and has the container's id as its id.
+    """
     return base64.b64encode(wire.to_bytes(container)).decode()
 
 

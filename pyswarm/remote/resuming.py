@@ -50,10 +50,11 @@ async def log_lines(
     position: Position | None = None,
     retry_for: float = RETRY_FOR,
 ) -> AsyncGenerator[LogMessage]:
-    """Yield log lines, each once. A followed log resumes where it was interrupted.
+    """Yield each log line exactly once. With `request.follow`, an interrupted stream is resumed where it stopped.
 
-    With `whole=False`, a line arrives in the pieces in which it was written. Pass the `position` of an earlier call to
-    skip the lines that it yielded."""
+    With `whole=False`, partial lines are yielded as they were written instead of being joined. Pass the `position` of
+    an earlier call to skip the lines that it yielded.
+    """
     position, retries = position or Position(request), RetryWindow(retry_for)
     while True:
         rest = replace(position.rest(), follow=request.follow)

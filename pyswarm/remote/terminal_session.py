@@ -77,8 +77,11 @@ class Session:
 
 
 async def running_task(client: Client, name: str) -> Task:
-    """Find a task by id or name, or a service's first task, whose container is running, healthy or not. Raises NotFound
-    or Conflict."""
+    """Return the task with this id or name or, if `name` is a service, its first running task.
+
+    The task's container must be running or paused, but need not be healthy. Raises NotFound for an unknown name, and
+    Conflict if there is no such container.
+    """
     try:
         task = await client.get(Task, name)
     except NotFound:

@@ -1,9 +1,12 @@
 """Deletes volumes for every client: the command line, the web UI and the Engine API.
 
 The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted. This
-module adds what neither of them knows: which node holds the only copy, which volumes a service will mount again, and
-what a command is about to delete. `pyswarm.status.data_loss` has the rules. Removals that no user asked for do not pass
-through here: they go to the node's trash (`node_agent.volumes.uses.VolumeUses.discard`)."""
+module adds the safeguards that need information from both: which node holds the only copy, which volumes a service will
+mount again, and which data a command is about to delete. The rules are in `pyswarm.status.data_loss`.
+
+Automatic removals do not use this module: they move the data to the node's trash
+(`node_agent.volumes.uses.VolumeUses.discard`).
+"""
 
 from __future__ import annotations
 
@@ -26,8 +29,11 @@ if TYPE_CHECKING:
 
 
 async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
-    """Delete a volume's record and its data on every node, and return the deleted copies. Raises Conflict while a
-    service uses it, and without `force` while its home node is unreachable."""
+    """Delete a volume from the cluster's state and its data from every reachable node, and return the deleted copies.
+
+    Raises Conflict if a service uses the volume. Unless `force` is set, it also raises Conflict if the volume's home
+    node is unreachable.
+    """
     if volume.node_id and not force:
         await refuse_away(client, volume)
     await client.remove("volume", volume.id, force=force)
@@ -45,7 +51,7 @@ async def refuse_away(client: Client, volume: Volume) -> None:
 
 
 async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
-    """Delete the data that reachable nodes have under this name."""
+    """Delete the data of the volume `name` from every reachable node, and return the deleted copies."""
     removed: list[Copy] = []
     for node in await node_client.ready(client):
         try:
@@ -98,8 +104,11 @@ class PrunePlan:
 
 
 async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "") -> PrunePlan:
-    """Find the unused anonymous volumes that pass the filters, and with `named` the named ones too. `on` limits this
-    to one node. A volume whose home node is unreachable is kept."""
+    """Plan a volume prune: find the unused anonymous volumes that pass the filters in `chosen`.
+
+    With `named`, named volumes are included too. `on` is the id of a node to limit the prune to. A volume whose home
+    node is unreachable is kept.
+    """
     all_nodes = await client.nodes()
     nodes = [node for node in all_nodes if node.status.state == NodeState.READY and on in ("", node.id)]
     skipped_nodes = {node.id for node in all_nodes} - {node.id for node in nodes}

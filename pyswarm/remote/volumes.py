@@ -34,9 +34,9 @@ class Copy:
     """The last task that had this copy mounted for writing, such as `shop_db.1`."""
     written_at: float = 0.0
     copied_at: float = 0.0
-    """For a replica of another node's data, the point in time that it reflects."""
+    """If this copy is a replica of another node's data, the time at which that data was copied; otherwise 0."""
     open: bool = False
-    """Whether that last writing task still has the volume mounted."""
+    """Whether the task in `writer` still has the volume mounted."""
 
     def use(self, volume: Volume) -> str:
         """Return a short label for this copy's role, or "" if it is the copy that tasks use."""

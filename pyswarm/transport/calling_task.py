@@ -1,7 +1,9 @@
 """Finds out which task's container is at the other end of a Unix socket.
 
-The result only narrows what a caller is shown; it grants nothing. A local caller is recognized by its cgroup. A manager
-that relays a worker's connection puts the task's id into the address of its own end."""
+The result is used only to restrict what the caller sees, never to grant access. A container on this machine is
+recognized by its cgroup. A container on a worker connects through a manager that relays the connection, and that
+manager encodes the task's id in the address of the socket from which it connects (`socket_for`).
+"""
 
 from __future__ import annotations
 

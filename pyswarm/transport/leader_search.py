@@ -1,7 +1,8 @@
 """Finds the leader among the managers that a node knows, following their redirects. Does no I/O.
 
-A node's list of managers dates from its last session. The leader may have become a manager since, and only the leader
-tells nodes who the managers are."""
+Only the leader sends nodes the list of managers, so a node's list is as old as its last session with a leader. The
+current leader may have become a manager after that, in which case the node can find it only through a redirect.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +34,7 @@ class LeaderSearch:
                 yield address
 
     def lost(self, leader: str, known: Iterable[str]) -> None:
-        """Continue with all other currently known managers after a session with the leader has ended."""
+        """Restart the search after the session with `leader` has ended: try all other managers in `known`."""
         self._waiting, self._tried = deque(known), {leader}
 
     def refused(self, error: PyswarmError) -> None:

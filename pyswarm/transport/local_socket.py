@@ -1,7 +1,9 @@
-"""The managers' local socket, which admits root and the socket group by peer credentials and proxies their connections.
+"""The managers' local Unix socket: a proxy in front of gRPC that admits only root and members of the socket's group.
 
-gRPC does not expose the peer of a Unix socket, but the kernel does (SO_PEERCRED). Users therefore connect here, and
-admitted ones are forwarded to gRPC's own root-only socket, over a connection whose name identifies them."""
+gRPC does not expose the peer of a Unix socket, but the kernel does (SO_PEERCRED). Users therefore connect to this
+proxy, which checks their credentials and forwards the connection to gRPC's own root-only socket. The proxy connects
+from a socket address that contains the user's uid, so that gRPC's handlers can identify the user.
+"""
 
 from __future__ import annotations
 
@@ -81,8 +83,9 @@ class LocalSocket:
 
 
 async def _connected(inner: Path, uid: int) -> socket.socket:
-    """Connect to gRPC's socket from an address by which `account` identifies the user. The address is abstract, so it
-    leaves no file behind."""
+    """Connect to gRPC's socket `inner` from an address that contains `uid`, from which the function `account` later
+    identifies the user. The address is in the abstract namespace, so it leaves no file behind.
+    """
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         connection.setblocking(False)
@@ -157,8 +160,11 @@ def peer_credentials(connection: socket.socket) -> tuple[int, int, int]:
 
 
 def peer_groups(connection: socket.socket) -> tuple[int, ...]:
-    """Return the peer's supplementary groups as of connection time; its pid might belong to another process by now.
-    More groups than Python can request (256) count as none."""
+    """Return the supplementary groups that the peer had when it connected.
+
+    They are read from the socket rather than by pid, because the pid might belong to another process by now. Returns no
+    groups if the peer has more than Python's getsockopt can read (256).
+    """
     try:
         raw = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_OPTION_BYTES)
     except OSError as error:

@@ -1,8 +1,9 @@
 """The base class of all API and stored dataclasses, which preserves unknown fields written by a newer version.
 
-During a rolling upgrade an older manager may lead, and rewrite objects in which a newer manager or client has set
-fields that it does not know. Dropping them would lose them for everyone, so they are kept next to the known fields
-(`pyswarm.transport.wire`) and survive every `dataclasses.replace`."""
+During a rolling upgrade, the leader may run an older version and rewrite an object that has fields from a newer manager
+or client. If the leader dropped those fields, the whole cluster would lose them. They are therefore kept next to the
+known fields (`pyswarm.transport.wire`) and survive every `dataclasses.replace`.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +21,12 @@ else:
     _Class = TypeVar("_Class", bound=type)
 
     def dataclass(*, frozen: bool, slots: bool, kw_only: bool) -> Callable[[_Class], _Class]:
-        """A lazy replacement for `dataclasses.dataclass`. Every command imports two hundred message classes and uses
-        ten, so a class's constructor and field list are generated only on first use. The shared parts are in
-        `Message`."""
+        """A lazy replacement for `dataclasses.dataclass`: a class's constructor and field list are generated on first
+        use.
+
+        This shortens startup, because every command imports about two hundred message classes but uses only about ten.
+        The methods that are the same for all classes are inherited from `Message`.
+        """
         assert frozen and slots and kw_only, "messages are frozen, slotted and keyword-only"
         return _with_slots
 
@@ -51,7 +55,9 @@ def _with_slots(cls: Any) -> Any:  # Any: a class and its replacement
 _PLAIN: Any = dataclasses.dataclass(init=False, repr=False, eq=False)(
     type("Plain", (), {"__doc__": "Plain."})
 )
-"""A plain dataclass whose parameters `dataclasses` inspects when a class inherits from a message."""
+"""An empty dataclass whose `__dataclass_params__` are copied to every message class, because `dataclasses` reads that
+attribute from the base classes of any dataclass that it builds.
+"""
 _DEFAULTS: dict[type, Mapping[str, Any]] = {}
 """The fields that each class adds, with their declared defaults."""
 
@@ -60,7 +66,7 @@ class _Fields:
     """A descriptor that computes a class's `__dataclass_fields__` on first access."""
 
     def __init__(self, written: type) -> None:
-        """`written` is the class as defined in its module."""
+        """`written` is the original class, as defined in its module, before `_with_slots` recreated it."""
         self._written = written
 
     def __get__(self, instance: object, owner: Any) -> Any:  # Any: a class and its dataclass fields

@@ -1,10 +1,15 @@
 """The cluster's public key infrastructure: the root CA, node certificates, requests, join tokens and identities.
 
-As in Swarm, a certificate's subject identifies its owner. CN is the node's id and O the cluster's id. OU is the role:
-`swarm-manager`, `swarm-worker`, `swarm-client` for an administrator's command line, or `swarm-user` for a named user's,
-whose id is then the CN. Keys are ECDSA P-256. Nodes and clients use these certificates for mutual TLS (mTLS).
+Nodes and clients use these certificates for mutual TLS (mTLS). Keys are ECDSA P-256. As in Swarm, a certificate's
+subject identifies its owner:
 
-Nothing here reads the clock; the caller passes the time."""
+- CN is the node's id or, in a named user's certificate, the user's id.
+- O is the cluster's id.
+- OU is the role: `swarm-manager`, `swarm-worker`, `swarm-client` (an administrator's command line) or `swarm-user`
+  (a named user's command line).
+
+Nothing here reads the clock; the caller passes the time.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +43,9 @@ LEAST_ROOT_LIFE = 365 * 86_400.0
 NODE_LIFE = 90 * 86_400.0
 MIN_NODE_LIFE = 3600.0
 LEAST_BACKDATE, BACKDATE = 3600.0, 86_400.0
-"""Seconds by which certificates are backdated, to allow for clock skew. A machine that boots with its local time taken
-as UTC is up to 14 hours ahead until its clock is set."""
+"""The minimum and maximum seconds by which a certificate is backdated, to allow for clock skew. The skew can be large:
+a machine that mistakes its local time for UTC at boot is up to 14 hours ahead until its clock is set.
+"""
 RENEW_FROM, RENEW_TO = 0.5, 0.8
 """A certificate is renewed at a random point between these fractions of its lifetime."""
 
@@ -349,8 +355,11 @@ class Subject:
 def sign(
     root: KeyPair, request: bytes, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> bytes:
-    """Sign a request and return the certificate (PEM), valid until `now + life` (at least an hour, and never beyond the
-    CA). `chain`, a cross-signed root, is appended."""
+    """Sign a certificate request and return the certificate (PEM), followed by `chain` (a cross-signed root, if any).
+
+    The certificate is valid for `life` seconds from `now`, but for at least an hour, and never expires later than the
+    CA's own certificate.
+    """
     public = check_request(request)
     issuer = load_certificates(root.cert)[0]
     life = max(life, MIN_NODE_LIFE)
@@ -394,8 +403,9 @@ def _purposes(role: Role) -> x509.ExtendedKeyUsage:
 
 
 def _names(subject: Subject) -> list[x509.GeneralName]:
-    """Return the subject alternative names. Only a manager needs addresses; the others are clients, which are never
-    looked up by name."""
+    """Return the subject alternative names for a certificate. Only a manager's certificate includes its addresses,
+    because workers and command lines act only as TLS clients.
+    """
     if subject.role in PEOPLE:
         return []
     if subject.role == "worker":

@@ -9,9 +9,12 @@ _SIZE = 8
 
 
 class SharedRevision:
-    """A counter in shared memory with the revision of the manager's state. The Engine API process reads it to see,
-    without a call, whether a cached response is still valid: it is as long as the number is unchanged. 0 means that the
-    manager must be asked, because a write is in progress or another manager may be the leader."""
+    """The revision of the manager's state, as a counter in memory that is shared with the Engine API process.
+
+    That process reads the counter to validate its cached responses without calling the manager: a response stays valid
+    while the counter is unchanged. The value 0 means that the cache must not be used, because a write is in progress or
+    another manager may be the leader.
+    """
 
     def __init__(self, descriptor: int | None = None) -> None:
         """Create a new revision set to 0, or open the one whose `descriptor` this process inherited."""

@@ -80,14 +80,17 @@ MAX_METADATA = 64 * 1024
 MAX_TEXT = 4_000
 """Maximum characters in an error's text. Each takes at most twelve bytes on the wire."""
 AFTERWARDS = 1.0
-"""Seconds that a call's request producer gets to clean up after the call has ended."""
+"""Seconds that the generator of a streaming call's requests gets to clean up after the call has ended, before it is
+cancelled.
+"""
 
 FIXED_WINDOW: Sequence[tuple[str, Any]] = (
     ("grpc.http2.bdp_probe", 0),
     ("grpc.http2.lookahead_bytes", 1024 * 1024),
 )
-"""A fixed flow control window per stream. Otherwise gRPC probes the connection, which costs an idle one a ping and its
-reply for every small message."""
+"""gRPC options for a fixed flow control window per stream. Without them, gRPC probes the bandwidth to size the window,
+which adds a ping and its reply to every small message on an otherwise idle connection.
+"""
 
 OPTIONS: Sequence[tuple[str, Any]] = (
     *FIXED_WINDOW,
@@ -140,7 +143,9 @@ JOIN_OPTIONS: Sequence[tuple[str, Any]] = (
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """The caller: its role, which is checked against the method table, and for a node the id in its certificate."""
+    """The caller of a gRPC method. Its role decides which methods it may call. For a node, `node_id` is the id in its
+    certificate.
+    """
 
     role: Role
     node_id: str = ""
@@ -156,8 +161,11 @@ class Peer:
 
 
 def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-    """Identify a caller on the local socket. Anyone admitted by the socket's permissions is an administrator. The
-    manager's own processes, which use a private socket, state on whose behalf they call."""
+    """Identify a caller on the local socket.
+
+    Any user whom the socket admits is an administrator. The manager's own helper processes, such as the web UI, connect
+    to a private socket instead, and may name in the call's metadata the caller on whose behalf they act.
+    """
     from pyswarm.transport.local_socket import account
 
     if name := account(context.peer()):
@@ -367,8 +375,9 @@ class Stub:
         self._calls: dict[str, Any] = {}
 
     def speaking_for(self, origin: Peer) -> Stub:
-        """Return a stub on the same connection that calls on behalf of `origin`. A manager trusts its own processes to
-        do so."""
+        """Return a stub on the same connection that calls on behalf of `origin`. A manager accepts such calls from its
+        own helper processes.
+        """
         other = copy(self)
         other._origin = origin
         return other
@@ -443,8 +452,11 @@ class Stub:
 
 
 class _Requests:
-    """Wraps a call's requests, which a gRPC task consumes. That task keeps waiting after the server has ended the call,
-    which would leave the producer running for nothing."""
+    """Wraps the request iterator of a streaming call, so that it can be stopped when the call ends.
+
+    gRPC consumes the iterator in an asyncio task of its own. That task keeps waiting for the next request after the
+    server has ended the call, so the iterator would otherwise keep running.
+    """
 
     def __init__(self, requests: AsyncIterator[Any]) -> None:
         self._requests = requests
@@ -472,7 +484,9 @@ class _End:
         call.add_done_callback(self._note)
 
     def _note(self, call: Any) -> None:
-        """Handle each completion that gRPC reports for the call."""
+        """Record the call's final status when gRPC reports that the call is done, unless the status is only the failure
+        to send.
+        """
         code, details = _run_sync(call.code()), _run_sync(call.details())
         if details != _NOT_SENT:
             trailing = _run_sync(call.trailing_metadata()) or grpc.aio.Metadata()

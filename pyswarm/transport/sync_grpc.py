@@ -1,8 +1,10 @@
 """Makes sequential calls to a manager's local socket without the gRPC library or an event loop.
 
-Both take longer to start than all the work of `pyswarm service ls`. The protocol is still gRPC over HTTP/2, as far as
-one call at a time needs it (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so managers of every release understand it.
-Any other response raises `NotUnderstood`, and the caller retries through gRPC."""
+Starting the library or an event loop takes longer than all the work of `pyswarm service ls`. This module implements the
+subset of gRPC over HTTP/2 that one call at a time needs (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so managers of
+every release understand it. A response outside that subset raises `NotUnderstood`, and the caller retries with the gRPC
+library.
+"""
 
 from __future__ import annotations
 
@@ -183,7 +185,7 @@ def _request(stream: int, path: str, data: bytes) -> bytes:
 
 
 def _text(text: str) -> bytes:
-    """Encode a string of fewer than 127 bytes."""
+    """Encode a string of fewer than 127 bytes as an HPACK string literal: a length byte followed by the text."""
     return bytes((len(text),)) + text.encode()
 
 
@@ -228,7 +230,9 @@ def _fields(block: bytes) -> dict[str, str]:
 
 
 def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
-    """Yield the header fields with literal names. Those that refer to the static table are not needed here."""
+    """Yield the (name, value) pairs of an HPACK header block whose names are sent as literal strings. Headers whose
+    names refer to HPACK's static table are skipped, because this client needs none of them.
+    """
     at = 0
     while at < len(block):
         first = block[at]

@@ -9,7 +9,7 @@ The mapping, which `proto/generate.py` writes as .proto files:
 - tuple[T, ...] | None -> a message `<T>List`, since protobuf cannot tell an absent list from an empty one.
 
 Only values that differ from the default are written. Unknown fields of a newer version are preserved
-(`pyswarm.transport.message`). Unknown enum numbers are not: an unknown state is read as the next lower known one."""
+(`pyswarm.transport.message`). Unknown enum numbers are not preserved: each is read as the next lower known value."""
 
 from __future__ import annotations
 
@@ -136,7 +136,9 @@ _PORT_LISTS = 8
 _decoded_ports: dict[tuple[bytes, ...], tuple[PortConfig, ...]] = {}
 """Long lists of ports, by the encodings of their elements."""
 _encoded_ports: dict[int, tuple[object, list[bytes]]] = {}
-"""The results of `_delimited_ports`, by the list's id. An entry keeps its list, so that the id is not reused."""
+"""Caches the results of `_delimited_ports` by the `id()` of the port list. Each entry also holds a reference to the
+list, so that Python cannot reuse that id.
+"""
 
 _Filler = Callable[[Any, Any], None]
 _Reader = Callable[[Any], Any]
@@ -195,7 +197,9 @@ def _fill_ports(name: str) -> Callable[[Any, Any], None]:
 
 
 def _delimited_ports(ports: tuple[PortConfig, ...]) -> list[bytes]:
-    """Return the encoding of each port, preceded by its length. A list that was decoded here keeps its encoding."""
+    """Return the protobuf encoding of each port, preceded by its length. If `_read_ports` decoded this list, the bytes
+    that it received are reused.
+    """
     found = _encoded_ports.get(id(ports))
     if found is None:
         received = next((key for key, known in list(_decoded_ports.items()) if known is ports), None)
@@ -276,9 +280,12 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
 
 
 def _read_ports(messages: Any) -> tuple[PortConfig, ...]:
-    """Decode a list of ports, caching long lists. All tasks of a service then share one tuple, which also makes
-    comparing them fast. A new list reuses the ports that it has in common with the last one, as the routing mesh's list
-    does with a task's."""
+    """Decode a list of ports, caching long lists.
+
+    All tasks of a service then share one tuple, which also makes comparing them fast. A list that is not in the cache
+    reuses the port objects that it has in common with the most recently cached list. For example, the routing mesh's
+    list has many of the same ports as a task's.
+    """
     read = _reader(PortConfig, False)
     if len(messages) < _MANY_PORTS:
         return tuple(map(read, messages))

@@ -62,7 +62,9 @@ class Allowance:
         self._characters = LONGEST
 
     def spend(self, values: Sequence[Value]) -> None:
-        """Charge one step that reads or writes these values. Raises TemplateError when the budget is spent."""
+        """Deduct one evaluation step, and the total length of these values, from the budget. Raises TemplateError when
+        the budget is used up.
+        """
         self._steps -= 1
         self._characters -= sum(len(each) for each in values if isinstance(each, (str, list)))
         if self._steps < 0:

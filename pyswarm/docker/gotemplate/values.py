@@ -18,8 +18,11 @@ class TemplateError(Invalid):
 
 
 class Struct(dict[str, Value]):
-    """Emulates a Go struct in templates: a fixed set of fields. `zero` holds the fields that JSON omits while they are
-    empty."""
+    """Emulates a Go struct in templates: a fixed set of fields.
+
+    `zero` holds the zero values of the fields that are omitted from JSON when empty (Go's `omitempty`), so that
+    templates can still read them.
+    """
 
     __slots__ = ("go_type", "zero")
 
