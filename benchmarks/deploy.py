@@ -1,12 +1,13 @@
-"""The loop of edit, build, distribute and update on three nodes, compared with Docker's (`make bench-deploy`, as root).
+"""Time the cycle of edit, build, distribute and update on three nodes, compared with Docker.
 
-pyswarm runs `stack deploy`. Docker runs `buildx build --push` to a registry on its manager, then `service update`.
-Both run a global service with a host port and the default update order, in labs of the same kind, one after the other.
-A row's time runs from the edit until the commands have returned and all three nodes serve the new line.
+Run it with `make bench-deploy`, as root. pyswarm runs `stack deploy`. Docker runs `buildx build --push` to a registry
+on its manager, then `service update`. Both run a global service with a host port and the default update order, in labs
+of the same kind, one after the other.
 
-The image has busybox, one large file of random bytes, and many small text files: 10,000 of them at 400 MB.
-
-After the times come the bytes that each worker received, pyswarm's CPU time by program, and each program's memory.
+Each time is measured from the edit of a web page until the commands have returned and all three nodes serve the new
+page. The image has busybox, one large file of random bytes, and many small text files (10,000 at the default image size
+of 400 MB). The report also shows the bytes that each worker received, pyswarm's CPU time by program, and each program's
+memory.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ PORT, REGISTRY_PORT = 8080, 5000
 TIMEOUT = 600.0
 PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm")
 MEMORY_GOAL = 150
-"""MiB per process."""
+"""The goal for the peak memory of each process, in MiB."""
 LAST_STEPS = 'COPY index.html /www/\nCMD ["/bin/httpd", "-f", "-p", "80", "-h", "/www"]\n'
 DOCKERFILE = (
     'FROM scratch\nCOPY busybox /bin/\nRUN ["/bin/busybox", "--install", "-s", "/bin"]\nCOPY vendor /vendor\n'
@@ -70,7 +71,7 @@ class Cost:
 
 
 class Platform:
-    """Three machines, with a registry on the first."""
+    """The base class for the two orchestrators under test: three machines, with a registry on the first."""
 
     title = ""
 
@@ -240,7 +241,8 @@ def processes(platform: Platform) -> set[int]:
 
 
 def cpu_seconds(platform: Platform) -> Counter[tuple[str, int]]:
-    """Return the CPU seconds so far by program and pid. Children that have exited count apart from their parent."""
+    """Return the CPU seconds used so far, by (program, pid). The time of a process's exited children gets a separate
+    entry."""
     commands = resource.getrusage(resource.RUSAGE_CHILDREN)
     found = Counter({("commands", 0): commands.ru_utime + commands.ru_stime})
     for pid in processes(platform):
@@ -268,7 +270,10 @@ def cost(platform: Platform, work: Callable[[], None]) -> Cost:
 
 
 def deployed(platform: Platform, context: Path, *, edit: bool, megabytes: int = 0) -> Cost:
-    """Deploy, and wait until all nodes serve the page. An `edit` changes the page, and `megabytes` of other data."""
+    """Deploy, wait until all nodes serve the current page, and return the cost.
+
+    With `edit`, the page is changed first. With `megabytes`, a data file of that size is rewritten as well.
+    """
     page = context / "index.html"
 
     def work() -> None:

@@ -1,12 +1,12 @@
 """Time Docker's CLI against pyswarm and against a real dockerd on the same machine: `make bench-docker`.
 
 `python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines run at the same time, with the same
-image and the same number of containers and services. Each command is run against both engines `--rounds` times,
-alternating which goes first. The result is the median of the ratios within a round, during which the machine is about
-equally busy for both. The CPU time of the engines' processes is shown too, because other load does not affect it. The
-times include the client, which takes equally long with both.
+image and the same number of containers and services. Each round runs a command against both engines, alternating which
+goes first, and computes the ratio of the two times; within a round, the machine is about equally busy for both. The
+result is the median of these ratios. The CPU time of the engines' processes is shown too, because other load does not
+affect it. The times include the client, which takes equally long with both.
 
-dockerd comes as a Debian package and is not installed; it needs iptables.
+dockerd is run from its Debian package without being installed; it needs iptables.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Side:
         return environment(self.engine, self.directory)
 
     def __call__(self, *arguments: str) -> None:
-        """`docker ARGUMENTS`"""
+        """Run `docker ARGUMENTS` against this engine."""
         subprocess.run(
             ["docker", *arguments],
             env=self._environment,

@@ -1,7 +1,7 @@
-"""Compare the cost of a container with the bare OCI runtime's, with the same root file system and parallelism.
+"""Compare the time that pyswarm and bare runc take to start and delete containers.
 
-`measure` is for other benchmarks; `python benchmarks/floor.py [N] [PARALLEL]` prints a table. Needs root, runc,
-conmon and busybox-static.
+Both use the same root file system and parallelism. Other benchmarks call `measure`;
+`python benchmarks/floor.py [N] [PARALLEL]` prints a table. Needs root, runc, conmon and busybox-static.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def bare(rootfs: Path, n: int, parallel: int) -> tuple[float, float]:
 
 
 def measure(rootfs: Path, n: int, parallel: int) -> Results:
-    """Run `n` containers bare and `n` under the runtime, `parallel` at a time, and remove them again."""
+    """Start and remove `n` containers with bare runc and `n` with pyswarm's runtime, `parallel` at a time."""
     with _scratch() as (scratch, paths):
         launches = [_launch(rootfs, paths, number) for number in range(n)]
         bare_start, bare_delete = _bare(scratch, launches, parallel)

@@ -1,10 +1,12 @@
-"""Measure the ingress on a one-node lab: throughput against HAProxy configured by hand and Traefik, and how soon
-changes take effect.
+"""Measure pyswarm's reverse proxy on a one-node lab: its throughput, and how soon changes take effect.
 
 `python benchmarks/ingress.py [--traefik PATH] [--rounds N] [--requests N] [--domains N]`, as root. It needs h2load
-(Debian's nghttp2-client). All proxies run at the same time on the node, with ECDSA certificates, an access log, and
-the same task behind them, which the other two reach through a published port. They take turns, so whatever else the
-machine does affects them all. Both HAProxys keep a copy of each request, so that they can repeat it.
+(Debian's nghttp2-client).
+
+pyswarm's proxy, which is HAProxy, is compared with a manually configured HAProxy and with Traefik. All three run at the
+same time on the node, with ECDSA certificates, an access log, and the same backend task. The two comparison proxies
+reach that task through a published port. The proxies are measured in turns, so other load on the machine affects them
+all. Both HAProxy instances keep a copy of each request, so that they can retry it.
 """
 
 from __future__ import annotations
@@ -78,7 +80,8 @@ class Contender:
 
 
 def _deploy(lab: LabCluster) -> None:
-    """Deploy the task, an HAProxy that responds with its task's id, on the host's own programs."""
+    """Deploy the backend: an HAProxy that responds with its task's id. Its binary and libraries are mounted from the
+    host."""
     lab.build("busybox", busybox_context(lab.directory))
     (lab.directory / "task.cfg").write_text(TASK_CONFIG)
     shared = [path for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
@@ -227,7 +230,7 @@ def _poll(condition: Callable[[], bool]) -> None:
 
 
 def _update(lab: LabCluster, name: str, **changes: object) -> float:
-    """Change a service's spec, and return when the request was sent."""
+    """Change a service's spec, and return the time at which the request was sent."""
 
     async def send() -> float:
         async with Client.local(lab.run / "pyswarm.sock") as client:
@@ -240,7 +243,8 @@ def _update(lab: LabCluster, name: str, **changes: object) -> float:
 
 
 def first_request(lab: LabCluster, rounds: int) -> None:
-    """Time from a second task's RUNNING, by its agent's clock, to its first response through the proxy."""
+    """Scale the service from one task to two, and time how long the new task takes from RUNNING (by its agent's clock)
+    to its first response through the proxy."""
     mode, times = lab.service("bench_web").spec.mode, list[float]()
     for _ in range(rounds):
         [old] = lab.wait_running("bench_web", 1)
@@ -255,7 +259,8 @@ def first_request(lab: LabCluster, rounds: int) -> None:
 
 
 def one_change(lab: LabCluster, rounds: int, domains: int) -> None:
-    """Time from a request that adds a domain until the proxy redirects its HTTP requests instead of refusing them."""
+    """Time how long a new domain takes to be routed: from the API request that adds it until the proxy redirects its
+    HTTP requests instead of refusing them."""
     many = [argument for number in range(domains - 1) for argument in ("--domain", f"n{number}.internal")]
     lab.cli("service", "create", "-d", "--name", "many", "--replicas", "0", *many, "busybox")
     until(

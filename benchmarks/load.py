@@ -70,8 +70,8 @@ class Alarms:
         print(f"{time.strftime('%H:%M:%S')}  {what}: {why}", flush=True)
 
     def see(self, event: EventMessage) -> None:
-        """Process an event, or one object of a snapshot. Comparing it with the known state also reveals changes that
-        were missed."""
+        """Process an event, or one object of a snapshot. The object is compared with its last known state, which also
+        reveals changes whose events were missed."""
         if event.action == "synced":
             return
         obj = unbox(event.object)

@@ -63,7 +63,7 @@ from tests.e2e.lab_cluster import LabCluster, containers_of, web_context
 
 NODES = 3
 KILLED_WITH = 9
-"""Tasks that run when a worker dies."""
+"""The service's number of tasks at the time a worker is killed."""
 MONITOR = 1.0
 """Seconds of monitor period of the rolling update."""
 RESTART_DELAY = 1.0
@@ -78,14 +78,14 @@ CALLS = (
     "n=0; f=0; while :; do n=$((n+1)); timeout 5 wget -qO- http://web/cgi-bin/who >/dev/null || f=$((f+1)); "
     "echo $n $f; done"
 )
-"""A client: prints how many requests it has made, and how many of them failed."""
+"""The client's shell script. It sends requests in a loop, and prints how many it has sent and how many have failed."""
 BARE: Mapping[str, tuple[int, int]] = {
     "first deploy of 3": (3, 0),
     "scale to 30": (27, 0),
     "scale to 60": (30, 0),
     "scale 60 to 3": (0, 57),
 }
-"""Containers that a step starts and deletes."""
+"""For each step, the number of containers that it starts and deletes. Used to time the same work with bare runc."""
 WRITE_TIMEOUT = 1.0
 """Seconds that a write may take before it is tried again."""
 
@@ -111,7 +111,7 @@ class Cluster(Protocol):
         ...
 
     def pids(self) -> list[int]:
-        """The first processes of all containers, machine by machine."""
+        """Return the pid of each container's main process, machine by machine."""
         ...
 
     def kill_container(self) -> None:
@@ -127,15 +127,18 @@ class Cluster(Protocol):
         ...
 
     def write(self) -> bool:
-        """Whether another manager accepts a write."""
+        """Try a write on a surviving manager, and return whether it was accepted."""
         ...
 
     def close(self) -> None: ...
 
 
 def waited(condition: Callable[[], bool], what: str) -> None:
-    """Poll until the condition holds, using at most a tenth of the time. Listing sixty tasks costs a manager as much as
-    starting a container, and the polling shares the machine with the clusters."""
+    """Poll until the condition holds, pausing so that the polls take about a tenth of the elapsed time.
+
+    Faster polling would distort the results: listing sixty tasks costs a manager as much as starting a container, and
+    the polls run on the same machine as the clusters. Each pause is between 10 and 100 ms.
+    """
     end = time.monotonic() + DEADLINE
     while True:
         polled_at = time.monotonic()
@@ -154,7 +157,7 @@ def timed(act: Callable[[], object], done: Callable[[], bool], what: str) -> flo
 
 
 def measured(cluster: Cluster) -> dict[str, float]:
-    """Seconds of each step on one manager and two workers, in order."""
+    """Run the steps in order on a cluster of one manager and two workers, and return the seconds of each."""
     results: dict[str, float] = {}
 
     def step(name: str, act: Callable[[], None], done: Callable[[], bool]) -> None:
@@ -290,8 +293,10 @@ class Pyswarm:
         return True
 
     def drain(self) -> tuple[float, int, int]:
-        """Drain a node with DRAINED tasks while a client calls them through their VIP: seconds until it is empty,
-        requests, and how many of them failed."""
+        """Drain a node that runs DRAINED tasks, while a client calls them through their VIP.
+
+        Returns the seconds until the node is empty, the number of requests, and the number of failed requests.
+        """
         swarm, name = self._swarm, self._swarm.lab.machines[-1].name
         at = f"node.hostname=={name}"
         flags = ("--network", NETWORK, "--update-order", "start-first", "--stop-grace-period", "0.3s")

@@ -1,9 +1,10 @@
-"""Measure what stack histories cost on a real node, and how long a rollback takes beyond its tasks' update.
+"""Measure what stack histories cost on a real node, and how much time a stack rollback adds to its tasks' update.
 
     python -m benchmarks.releases [--stacks 100] [--revisions 10]      (as root)
 
-Each stack has five services, two of which change in each revision, as do its secret and its 4 KiB config. The services
-have no replicas, so that the managers are measured and not the containers. The rollback is of a stack that has tasks.
+Each stack has five services, a secret and a 4 KiB config. Each revision changes two of the services, the secret and the
+config. The services have no replicas, so that the managers are measured and not the containers. Only the rollback is
+measured on a stack that has tasks.
 """
 
 from __future__ import annotations

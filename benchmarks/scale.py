@@ -57,7 +57,7 @@ PHASE_TIMEOUT = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """One service of `tasks` more tasks, from its creation to all RUNNING."""
+    """The cost of adding one service with `tasks` tasks, from its creation until all of them are RUNNING."""
 
     total: int
     """Tasks in the cluster afterwards."""
@@ -131,11 +131,11 @@ class Bench:
         return cpu_seconds([self._cluster.pid("manager")])
 
     def memory(self) -> float:
-        """Return the memory use in MiB."""
+        """Return the manager's resident memory in MiB."""
         return resident([self._cluster.pid("manager")])
 
     def collect(self) -> dict[str, tuple[int, float]]:
-        """Span -> (calls, seconds) since the last time."""
+        """Return (calls, seconds) since the previous call for each timed part of the manager (`pyswarm.host.spans`)."""
         target = self._spans / "manager.json"
         target.unlink(missing_ok=True)
         os.kill(self._cluster.pid("manager"), signal.SIGUSR1)
@@ -165,7 +165,8 @@ class Bench:
         return Wave(total, tasks, seconds, used, self.collect())
 
     async def reactions(self) -> tuple[list[float], float]:
-        """Return each reaction's duration and the manager's CPU time per reaction, in milliseconds."""
+        """Make tasks fail one at a time. Return the time until each replacement reaches its node, and the manager's CPU
+        time per failure, all in milliseconds."""
         cpu, start = self._cpu(), time.perf_counter()
         answer = await self._fleet.do("react", count=REACTIONS)
         used = self._cpu() - cpu - self._idle_cpu * (time.perf_counter() - start)

@@ -149,7 +149,8 @@ def run_case(case: Case, nodes: int, total: int) -> None:
 
 
 def run_reactions(nodes: int, total: int) -> None:
-    """One task fails in a full cluster and its replacement is placed; every node is connected."""
+    """Time the replacement of one failed task in a filled cluster, and the computation of the resulting updates for the
+    nodes, all of which are connected."""
     case = CASES[0]
     rounds = cluster(nodes, Allocator(), Scheduler())
     fill(rounds, case, total)

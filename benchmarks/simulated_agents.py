@@ -52,7 +52,7 @@ from pyswarm.v1 import api_pb2, objects_pb2
 
 AT_A_TIME = 50
 BATCH = 0.005
-"""Seconds that a report waits for others, as in a real agent."""
+"""Seconds that a status report is delayed so that it can be batched with others, as in a real agent."""
 MEMORY = 256 << 30
 CPUS = 64
 DEADLINE = 60.0
@@ -63,7 +63,7 @@ class Tally:
     """What all agents together have seen."""
 
     running: dict[str, int] = field(default_factory=dict[str, int])
-    """Task id -> number of its agent, of tasks whose RUNNING was confirmed."""
+    """Task id -> its agent's number, for the tasks whose RUNNING report the manager has acknowledged."""
     changed: asyncio.Event = field(default_factory=asyncio.Event)
     arrivals: dict[tuple[str, int], asyncio.Future[float]] = field(
         default_factory=dict[tuple[str, int], asyncio.Future[float]]
@@ -167,7 +167,7 @@ class Agent:
             pass
 
     def silence(self) -> int:
-        """Simulate the machine's death: it sends nothing more, without notice. Returns the tasks that it ran."""
+        """Simulate the machine's death: the agent stops sending without notice. Returns how many tasks it ran."""
         self._silent = True
         lost = [id for id in self._states if self._tally.running.get(id) == self.number]
         for id in lost:

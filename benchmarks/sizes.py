@@ -1,8 +1,9 @@
-"""How the cost of deploying and removing a stack grows with each thing that it can have many of (`make bench-sizes`).
+"""Measure how the cost of deploying and removing a stack grows with its number of ports, networks, secrets and so on.
 
-On one node, as root. Each dimension is measured at a large size and at ten times that; linear cost is a factor of ten
-at most. Costs are CPU seconds, so a busy machine changes them little. A stall is the most CPU time that a daemon's
-event loop used between two ticks of a 5 ms timer; the goal is 0.1 s.
+Run it with `make bench-sizes`, as root; it uses one node. Each dimension is measured at a large size and at ten times
+that size, so a cost that is linear grows by a factor of ten at most. Costs are CPU seconds, so a busy machine changes
+them little. A stall is the most CPU time that a daemon's event loop used between two ticks of a 5 ms timer; the goal is
+0.1 s.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""What a warm SSH connection adds to a command: `python -m benchmarks.ssh` (as root).
+"""Measure the time that an already open SSH connection adds to a command: `python -m benchmarks.ssh` (as root).
 
-A real sshd on loopback stands in front of the control API of `tests/unit/cli_manager.py`. The same client calls it
-through its socket and through an SSH context, in turns."""
+The control API is served by the test manager of `tests/unit/cli_manager.py`. The same client calls it alternately
+through its local socket and through an SSH context, which uses a real sshd on loopback.
+"""
 
 from __future__ import annotations
 

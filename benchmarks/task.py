@@ -47,7 +47,7 @@ TICKS = os.sysconf("SC_CLK_TCK")
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """The seconds for scaling up and down once, and their breakdown: span -> (calls, seconds)."""
+    """The seconds for scaling up and down once. `spans` has (calls, seconds) for each timed part of the daemons."""
 
     up: float
     down: float

@@ -1,8 +1,9 @@
-"""The downtime of a stop-first update whose image comes from a slow registry.
+"""Measure the downtime of a stop-first update whose image comes from a slow registry.
 
 `python benchmarks/update_downtime.py [ROUNDS]`, as root. The container records when it gets its stop signal and when it
-starts; the downtime is the time between the two. Each round restarts the container in place, which is the container's
-own stop and start, and then updates it to a new image. The benchmark fails if the median difference exceeds 0.5 s.
+starts; the downtime is the time between the two. Each round first restarts the container in place, as a baseline for
+the time that the container itself needs to stop and start. It then updates the service to a new image. The benchmark
+fails if the median difference between the update and the restart exceeds 0.5 s.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""How long a periodic replica freezes its service, and how many bytes it sends, on ext4, XFS and btrfs.
+"""Measure how long updating a volume replica freezes the service, and the bytes sent, on ext4, XFS and btrfs.
 
-`python benchmarks/volume_freeze.py [--size MIB] [--files N] [FILESYSTEM...]`, as root. It uses the agent's own code
-on loop devices. Exits with 1 if a goal is missed: on XFS and btrfs a freeze under 0.5 s, and for the large file at most
-twice the changed bytes sent.
+`python benchmarks/volume_freeze.py [--size MIB] [--files N] [FILESYSTEM...]`, as root. It uses the agent's own code on
+loop devices, with one large file and with many small files. It exits with 1 if either goal is missed. On XFS and btrfs,
+a freeze must take under 0.5 s. For the large file, the bytes sent must be at most twice the bytes changed.
 """
 
 from __future__ import annotations

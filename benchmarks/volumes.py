@@ -36,7 +36,7 @@ WRITTEN = 8
 
 
 def fill(data: Path, files: int, gib: int) -> None:
-    """A large file with holes, and many small ones."""
+    """Create one large sparse file and many small files."""
     block = b"\1" * (1 << 20)
     with (data / "large").open("wb") as file:
         for number in range(0, gib * 1024, WRITTEN):
@@ -91,7 +91,7 @@ def moved(swarm: LabCluster) -> tuple[float, float]:
 
 
 def places(swarm: LabCluster) -> tuple[str, str]:
-    """Return the service's machine and the other worker."""
+    """Return the names of the worker that runs the service and of the other worker."""
     (home,) = swarm.where(swarm.wait_running("shop_db", 1))
     return home, {"w1": "w2", "w2": "w1"}[home]
 

@@ -2,10 +2,10 @@
 
     python benchmarks/web_ui.py [--nodes 100] [--tasks 5000] [--changes 3600] [--minutes 60]
 
-The manager is in memory and its nodes are simulated, but `pyswarm ui` is the real process. It is first queried as a
-browser would query it, and then by Chromium, which also receives an hour's worth of changes, either compressed into a
-minute or two or in real time. On a busy machine, CPU time is more reliable than wall time. The view of a single node is
-the best baseline, because every view costs at least as much.
+The manager is in memory and its nodes are simulated, but `pyswarm ui` is the real process. The benchmark first queries
+it as a browser would, and then opens it in Chromium. Chromium also receives an hour's worth of changes, either
+compressed into a minute or two or in real time. On a busy machine, CPU time is more reliable than wall time. The best
+baseline is the first view of a one-node cluster, because every view costs at least as much.
 """
 
 from __future__ import annotations

@@ -97,8 +97,8 @@ class App:
                 await endpoint.learn(client)
 
     def _local(self, synchronous: bool) -> Client:
-        """Connect to this node's manager, starting the daemons if no init system does. If the manager should be running
-        and is not, the error quotes its log."""
+        """Connect to the manager on this machine. For root, stopped daemons are started first if no init system manages
+        them. If the manager should be running and is not, the error quotes its log."""
         from pyswarm.client import Client
 
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
@@ -159,10 +159,10 @@ class App:
         return asyncio.run(self._with_client(work))
 
     def run_sync(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """Run the read-only coroutine function `work`, which must make only sequential unary RPCs.
+        """Like `run`, but skip the event loop if the connection has no TLS, because starting a loop takes longer than
+        the manager takes to answer.
 
-        A connection without TLS then needs no event loop, which would take longer to start than the manager
-        takes to answer.
+        `work` must be read-only, and must make only unary RPCs, one after the other.
         """
         from pyswarm.transport.sync_grpc import NotUnderstood, without_loop
 

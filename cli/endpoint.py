@@ -32,7 +32,8 @@ class Endpoint:
     """The connection of one command to a manager that `--host` or a context selects."""
 
     def __init__(self, host: str, context: str) -> None:
-        """`host` overrides the context's addresses; the context then provides only its certificate."""
+        """Select the managers to connect to. If `host` is given, it overrides the context's addresses, and only the
+        context's certificate is used."""
         self._context = "" if host else context
         self._host = host or context_store.load(context).host
         self._known = known_nodes.load(context) if self._context else KnownNodes()
@@ -78,8 +79,11 @@ class Endpoint:
         return self._tunnel.simple_client() if synchronous else await self._tunnel.client()
 
     def _verify(self, address: Address, tunnel: Tunnel) -> None:
-        """Raise Unavailable if an address that the user never gave leads to another cluster. A node's private address
-        can be a different machine on the client's network. With TLS, the root CA rules that out."""
+        """Raise Unavailable if an SSH address that was learned from the cluster leads to a different cluster.
+
+        This can happen because a node's private address may belong to another machine on the client's network. No check
+        is needed for an address that the user gave or that has worked before, or with TLS, which verifies the root CA.
+        """
         used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
         if self._tls is not None or str(address) in used:
             return
@@ -121,8 +125,11 @@ class Endpoint:
 
 
 def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address) -> KnownNodes:
-    """Return `known` with an SSH address for each manager. For a manager that was never reached over SSH, this is its
-    advertised address with the user and port of `used`. Does no I/O."""
+    """Return `known` with an SSH address for each manager. `used` is the address of the current connection.
+
+    For a manager that was never reached over SSH, the address is guessed: the manager's advertised IP address with the
+    user and port of `used`. Does no I/O.
+    """
     reached = [known.logins[node.id] for node in managers if node.id in known.logins]
     others = (node.manager_status for node in managers if node.id not in known.logins)
     hosts = (_ip(status.api.rpartition(":")[0]) for status in others if status is not None)
@@ -131,8 +138,8 @@ def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address
 
 
 def ssh_candidates(host: str, known: KnownNodes) -> list[Address]:
-    """Return the addresses to try: the one that answered last, the configured ones, then the learned ones. Does no
-    I/O."""
+    """Return the SSH addresses to try, in order: the one that answered last, those in `host`, then those learned from
+    the cluster. Does no I/O."""
     learned = map(ssh_address.parse, known.managers)
     addresses = dict.fromkeys((*ssh_address.parse_list(host), *learned))
     return sorted(addresses, key=lambda address: str(address) != known.preferred)

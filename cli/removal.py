@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 GRACE_PERIOD = 10.0
 STOP_MARGIN = 60.0
-"""Seconds to wait for a container to stop beyond its stop grace period. By then a working node has killed it."""
+"""Seconds to wait for a container to stop, in addition to its stop grace period. A working node kills the container
+within this time."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -57,10 +57,9 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Add the data of all volumes that live on one node to the backup, and return their names.
+    """Add the data of every volume that has a home node to the backup, and return the volumes' names.
 
-    Volumes that share a service are saved from one snapshot. Raises Conflict if a volume's node is
-    unreachable.
+    Volumes that share a service are saved from one snapshot. Raises Conflict if a volume's node is unreachable.
     """
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
@@ -88,9 +87,8 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
 
 async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
-    """Write archives of volumes from one node into the backup, and return the names of the volumes that the
-    node's agent sent.
-    """
+    """Ask the node that holds `volumes` for their archives, and write these into the backup. Returns the names of the
+    volumes written, because an older agent sends only the first."""
     hooks = {
         volume.spec.name: {"before": volume.spec.before, "after": volume.spec.after} for volume in volumes
     }

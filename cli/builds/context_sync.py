@@ -32,17 +32,19 @@ from pyswarm.images.dockerignore import ignore_file_of, included_names
 from pyswarm.remote.node_client import CHUNK
 
 MIN_FILE_AGE_NS = 3_000_000_000
-"""A file that changed less than this long ago could change again without getting another timestamp, so its digest is
-not remembered. The coarsest file systems count in steps of two seconds."""
+"""The digest of a file that changed more recently than this is not cached, because the file could change again and keep
+its timestamp. The coarsest file systems have a timestamp resolution of two seconds."""
 _MAX_CACHED_CONTEXTS = 100
 """The number of contexts whose digests are kept."""
 
 
 class DigestCache:
-    """The digests of one context's files, kept in the user's cache directory so that unchanged files are not read.
+    """The digests of one build context's files, kept in the user's cache directory so that unchanged files are not read
+    again.
 
-    A file counts as unchanged while its inode, size, modification time and change time are. No program can set the
-    change time, so a file whose modification time was restored is read again."""
+    A file counts as unchanged if it has the same inode, size, mtime and ctime. No program can set the ctime, so an edit
+    is noticed even if the mtime was restored afterwards.
+    """
 
     def __init__(self, name: str) -> None:
         cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
@@ -81,8 +83,10 @@ class LocalContext:
     def __init__(
         self, context: Path, dockerfile: str, extra_contexts: Sequence[tuple[str, Path]] = ()
     ) -> None:
-        """List the files. `extra_contexts` has the folder in the mirror and the path of each additional context.
-        Blocking. Raises Invalid."""
+        """List and hash the files, which blocks. Raises Invalid.
+
+        `extra_contexts` has one pair per additional context: its folder in the node's mirror, and its local path.
+        """
         folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
         folders += [
             (folder, source.resolve(), ignore_file_of(source, "")) for folder, source in extra_contexts

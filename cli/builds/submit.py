@@ -119,8 +119,11 @@ def _remote(context: str) -> bool:
 
 
 def _agent(entry: str) -> str:
-    """Resolve an `id[=path,...]` SSH option to absolute paths, because the node's agent has neither this user's
-    environment nor working directory."""
+    """Return an `--ssh id[=path,...]` value with absolute paths; the default path is $SSH_AUTH_SOCK.
+
+    The paths are resolved here because pyswarm's agent on the node has neither this user's environment nor working
+    directory.
+    """
     id, _, paths = entry.partition("=")
     paths = paths or os.environ.get("SSH_AUTH_SOCK", "")
     if not paths:

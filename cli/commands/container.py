@@ -1,7 +1,8 @@
 """`pyswarm stats`, `pyswarm kill` and `pyswarm container`: Docker's container commands, applied to the cluster.
 
-A container is a task, and only its service starts, stops or changes it. Commands that would do so are refused with a
-pointer to the equivalent service command."""
+Every container is a task of a service, and is started, stopped and changed only through that service. Commands such as
+`container stop` are therefore refused, with a pointer to the equivalent service command.
+"""
 
 from __future__ import annotations
 

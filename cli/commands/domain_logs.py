@@ -64,7 +64,8 @@ async def logs(
 
 
 def _routes(services: Sequence[Service], names: Sequence[str]) -> tuple[str, ...]:
-    """Return the ids of the named routes, or of all. A host without a path stands for all of its routes."""
+    """Return the ids of the proxy routes that `names` (`HOST[/PATH]`) select, or of all routes if `names` is empty. A
+    host without a path selects all of its routes."""
     every = {route_id(service.id, route): route for service in services for route in service.spec.domains}
     chosen = [] if names else list(every)
     for name in map(address, names):
@@ -78,7 +79,8 @@ def _routes(services: Sequence[Service], names: Sequence[str]) -> tuple[str, ...
 async def _read(
     client: Client, node: Node, request: ReadAccessLog, on_entry: Callable[[Entry], None]
 ) -> int | None:
-    """Pass each of a node's entries to `on_entry`. Returns where its log ends, or None if it could not be read."""
+    """Pass each entry of a node's access log to `on_entry`. Returns the position of the log's end, or None if the log
+    could not be read."""
     name = node.description.hostname or node.id
 
     def received(data: bytes) -> None:

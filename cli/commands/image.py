@@ -139,7 +139,7 @@ def _split(reference: str) -> tuple[str, str]:
 
 
 def _names(summary: Mapping[str, Any]) -> list[tuple[str, str, str]]:
-    """Return (repository, tag, digest) for each of an image's rows."""
+    """Return (repository, tag, digest) for each row that the image gets in `image ls`."""
     digests = {each.partition("@")[0]: each.partition("@")[2] for each in summary.get("RepoDigests") or ()}
     tags = [_split(each) for each in summary.get("RepoTags") or ()]
     tagged = {name for name, _ in tags}

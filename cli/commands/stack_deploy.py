@@ -115,8 +115,11 @@ def _warn_of_bound_files(project: Project, specs: StackSpecs) -> None:
 
 
 async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpecs) -> None:
-    """Guard against deploying another project's Compose file by accident. Without -c, the search for a Compose file
-    continues in the parent directories. A file from there is refused if it lacks services that the stack runs."""
+    """Guard against deploying another project's Compose file by accident.
+
+    Without -c, the search for a Compose file continues in the parent directories. Raises Invalid if the file was found
+    in a parent directory and does not define all the services that the stack already runs.
+    """
     found = Path(project.files[0]).absolute()
     if found.parent not in Path.cwd().parents:
         return
@@ -283,8 +286,8 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
 async def _follow(
     client: Client, request: DeployRequest, response: DeployResponse, options: Mapping[str, Any]
 ) -> None:
-    """Show the deploy's progress until its services have converged. The modules for that are imported only now, while
-    the cluster is already working."""
+    """Show the deploy's progress until its services have converged. The progress modules are imported here, so that
+    importing them does not delay the deploy request."""
     from cli.commands.service import converge
     from cli.releases import rollout
     from compose.deployment import waited_for

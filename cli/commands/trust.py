@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 POLL_INTERVAL = 0.2
 """Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
-"""Seconds to wait for an unlocked manager to become ready while it shows no activity."""
+"""Seconds to wait for an unlocked manager to become ready. Time in which the daemons use the CPU or wait for the disk
+does not count."""
 BAR = 40
 MAX_NAMED_NODES = 5
 """The progress display names the nodes that have not rotated yet only if there are at most this many."""

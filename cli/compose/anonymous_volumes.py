@@ -1,7 +1,8 @@
-"""Anonymous volumes: a replacement container inherits those of its predecessor, as with Docker Compose.
+"""Lets a replacement container inherit the anonymous volumes of its predecessor, as with Docker Compose.
 
-By default the managers give each new task new anonymous volumes. To prevent that, each anonymous volume gets
-a generated name per replica, and the label that Docker uses to mark anonymous volumes.
+By default the managers give each new task new anonymous volumes. To prevent that, the client turns each one into a
+named volume, with a generated name per replica. The volume also gets the label with which Docker marks anonymous
+volumes.
 """
 
 from __future__ import annotations

@@ -22,9 +22,8 @@ from pyswarm.objects import Service, alive
 
 INTERRUPTED = 130
 MARGIN = 1.0
-"""Seconds by which the logs are requested from before the command's start, in case a node's clock is behind
-this machine's.
-"""
+"""Logs are requested from this many seconds before the command started, in case a node's clock is behind this
+machine's."""
 
 
 class Foreground:
@@ -93,8 +92,11 @@ class Foreground:
         self._interrupted.set()
 
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, keep_running: bool) -> None:
-        """Wait until all containers have been stopped or, unless `keep_running` is set, have exited without a pending
-        restart."""
+        """Report container exits until the command should end.
+
+        Ctrl-C, or an exit that aborts the run, stops all services and ends the wait. Unless `keep_running` is set, the
+        wait also ends once every container has exited and none will be restarted.
+        """
         while True:
             await self._scope.refresh()
             if self._interrupts:

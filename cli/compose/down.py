@@ -105,8 +105,8 @@ def _mounted_as_external(scope: Scope) -> set[str]:
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
-    """Delete the project's own volumes. `external` is used only without a Compose file; otherwise the file specifies
-    which volumes are external."""
+    """Delete the project's volumes, except the external ones. The Compose file specifies which are external; without a
+    file, the names in `external` are used."""
     from pyswarm.remote.volume_deletion import remove_volume
 
     declared: set[str] | None = None

@@ -1,4 +1,4 @@
-"""Loads the project of a command from its Compose files and the options between `compose` and the command name."""
+"""Loads the Compose project for a command, using the global options in `pyswarm compose [OPTIONS] COMMAND`."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class Sources:
             )
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:
-        """Load the model without interpolating variables."""
+        """Load the Compose files as a plain dictionary, without interpolating variables."""
         from compose.load import ALL_PASSES, load_template
 
         with explained():

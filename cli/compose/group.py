@@ -147,9 +147,8 @@ source_options = option_set(
     click.option("--project-directory", default="", hidden=True),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
-"""The options of `compose`, such as -f, that subcommands which need no cluster also accept after their own
-name. See `Sources.of`.
-"""
+"""Global `compose` options, such as -f, that may also follow the subcommand: `compose config -f FILE`. Only subcommands
+that need no cluster accept them there. See `Sources.of`."""
 
 
 @compose.command()

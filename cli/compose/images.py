@@ -92,8 +92,10 @@ async def prepare(
     quiet_build: bool = False,
     quiet_pull: bool = False,
 ) -> Mapping[str, str]:
-    """Build and pull the images that the services need on the project's node, and return their ids by name. If an image
-    is missing and not pulled here, the agent reports the error when it tries to pull it."""
+    """Build and pull the images that the services need on the project's node, and return their ids by name.
+
+    An image that is still missing afterwards is left out; the agent reports the error when it tries to pull it.
+    """
     found = {
         image: await image_id(scope, image)
         for image in sorted({spec.task.container.image for spec in specs.services})

@@ -265,8 +265,8 @@ class OneOff:
 def one_off(spec: ServiceSpec, stack: str, overrides: OneOff) -> ServiceSpec:
     """Return the spec of a one-off service for `compose run`, which runs one container of `spec` once.
 
-    It gets the service's network aliases only with `aliases`, and its published ports only with
-    `service_ports`.
+    The container gets the service's network aliases only if `overrides.aliases` is set, and its published ports only if
+    `overrides.service_ports` is set.
     """
     container = spec.task.container
     service = container.labels.get(SERVICE_LABEL, spec.name.removeprefix(f"{stack}_"))

@@ -1,11 +1,14 @@
-"""Runs provider services (`provider: {type, options}`): an external program creates the resource and reports
+"""Runs provider services (`provider: {type, options}`), for which an external program creates a resource and reports
 its settings.
 
-The protocol is Docker Compose's (docs/extension.md in docker/compose): `PROGRAM compose --project-name=P up
---option=value SERVICE` prints one JSON object per line: `{"type": "info|debug|error|setenv", "message":
-...}`. Variables that it sets reach dependent services as `SERVICE_NAME=value`. `PROGRAM compose metadata` may
-list the options that each command accepts; otherwise all are passed. The program runs on the same machine as
-the command.
+The protocol is Docker Compose's (docs/extension.md in docker/compose). The program runs on the same machine as
+`pyswarm compose`, and is called as:
+
+    PROGRAM compose --project-name=P up --option=value SERVICE
+
+It prints one JSON object per line: `{"type": "info|debug|error|setenv", "message": ...}`. A variable that it sets with
+`setenv` reaches dependent services prefixed with the provider service's name: `URL` from `db` becomes `DB_URL`.
+`PROGRAM compose metadata` may list the options that each command accepts; otherwise all are passed.
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ class UpOptions:
     names: Sequence[str] = ()
     """The services named on the command line."""
     providers: Sequence[str] = ()
-    """Services whose providers are run."""
+    """The names of the provider services (those with `provider:`) whose programs are run."""
     build: bool = False
     no_build: bool = False
     pull: str = "policy"
@@ -191,10 +191,10 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
-    """Recreate the containers of services that have exited or must be recreated.
+    """Recreate a service's containers if one of them has exited, or if `options` force it.
 
-    `previous` holds the task ids from before the deploy; a service that kept none of those tasks already has
-    new containers.
+    `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
+    the deploy has already given it new containers.
     """
     for service in services:
         kept = [

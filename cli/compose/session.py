@@ -173,7 +173,8 @@ def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
 
 
 def _name_without_file(sources: Sources) -> str:
-    """Return the project's name from the options or the environment if there is no Compose file, and "" otherwise."""
+    """Return the project name that the options or the environment set, for a command that runs without a Compose file.
+    Returns "" if there is a Compose file, or if no name is set."""
     from pathlib import Path
 
     from compose.errors import ComposeErrors
@@ -221,8 +222,8 @@ def in_project(
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
     """Decorate an async `compose` subcommand so that click can call it.
 
-    It gets a `Scope` with the project's current services and tasks as its first argument, and returns the
-    exit code. With `needed`, the Compose files are required.
+    The subcommand gets a `Scope` with the project's current services and tasks as its first argument, and returns the
+    exit code. With `needed`, a missing Compose file is an error.
     """
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:

@@ -46,9 +46,8 @@ class StartupStatus:
     """One line per container that is not ready yet, with the reason."""
     failed: tuple[str, ...] = ()
     keys: Mapping[str, object] = field(default_factory=dict[str, object])
-    """Maps a line of `waiting` that may contain a countdown to a key that changes only when the reason
-    changes, so that the line is not printed again at each tick.
-    """
+    """For each line of `waiting`, a key by which the caller detects that it has already printed the line. The text may
+    contain a countdown that changes at every tick; the key changes only when the reason does."""
 
 
 def startup_status(
@@ -59,9 +58,12 @@ def startup_status(
     now: float,
     completing: Collection[str] = (),
 ) -> StartupStatus:
-    """Classify the containers as done, waiting or failed. Done means started or, with `healthy`, running and healthy; a
-    container of a service in `completing` is also done once it exits with 0. Surplus containers count as waiting until
-    they have stopped."""
+    """Classify the services' containers as done, waiting or failed.
+
+    A container is done once it has started or, with `healthy`, once it is running and healthy. `completing` names the
+    services that are expected to exit; their containers are also done once they exit with 0. Containers that are being
+    removed count as waiting until they have stopped.
+    """
     done: list[Container] = []
     waiting: list[str] = []
     failed: list[str] = []
@@ -161,9 +163,9 @@ def unhealthy(
 ) -> list[str]:
     """Return an error for each container that must become healthy but is unhealthy.
 
-    The managers would restart such a container, but Docker Compose stops waiting. A container must become
-    healthy if another service depends on its health, or if its service is in `ids`. Tasks whose id is in
-    `before` are ignored.
+    A container must become healthy if another service depends on its health, or if its service is in `ids`. The
+    managers would restart it, but the command fails instead of waiting for that, as Docker Compose does. `before` holds
+    the ids of tasks that were already unhealthy when the wait began; these are ignored.
     """
     needed = _depended_on(services, "service_healthy")
     found: list[str] = []
@@ -246,9 +248,12 @@ async def wait_until_started(
     timeout: float | None = None,
     before: Mapping[str, str] | None = None,
 ) -> None:
-    """Wait until all containers of the services have started, printing a line for each. Raises NotStarted, also if the
-    remaining ones stay unschedulable or keep failing. Callers that create containers pass `before` (see
-    `task_ids_by_name`)."""
+    """Wait until all containers of the services have started, printing a line for each.
+
+    Raises NotStarted if a container fails, or if the remaining containers stay unschedulable or keep failing. Callers
+    that create containers pass the earlier result of `task_ids_by_name` as `before`, so that the lines can report which
+    containers were created or recreated.
+    """
     already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()
     last_progress = moved = asyncio.get_running_loop().time()

@@ -11,10 +11,11 @@ from pyswarm.host.nodeconfig import STATE_DIR, STATE_ENTRIES
 
 
 def is_ours(state: Path) -> bool:
-    """Return whether entries such as `log` or `certs` in this directory belong to pyswarm.
+    """Return whether entries with pyswarm's names, such as `log` or `certs`, in this directory belong to pyswarm.
 
-    A directory that also holds other files may have been given as --state-dir by mistake. Then they are pyswarm's only
-    if a node lives there, or if `agent` is the only one: `leave` keeps volumes and images in it.
+    A directory that also holds unrelated files may have been given as --state-dir by mistake, so that such entries
+    could be the user's. In that case they count as pyswarm's only if the directory has a node's `node.json`, or if the
+    only such entry is `agent`, in which `leave` keeps volumes and images.
     """
     if state == STATE_DIR or (state / "node.json").exists() or not _is_shared(state):
         return True

@@ -51,8 +51,11 @@ def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[P
 
 
 def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
-    """Return the pip arguments to try, in order. An index may have an unrelated package of this name, so it is used
-    only if the current version came from it. Does no I/O."""
+    """Return alternative lists of pip arguments that download this version, in the order in which to try them.
+
+    `origin` is pip's record of where the installed pyswarm came from. A package index is used only if the installed
+    version came from one, because an index may have an unrelated package named pyswarm. Does no I/O.
+    """
     url = str(origin.get("url", ""))
     if not url:
         return [[f"pyswarm=={version}"]]
@@ -62,8 +65,12 @@ def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence
 
 
 def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[Path]:
-    """Yield wheels of a requirement for a node's architecture, one per supported Python, this machine's first. Each is
-    downloaded only when it is asked for. Source packages are left out, because they would be built for this machine."""
+    """Yield wheels of a requirement for a node's architecture, one per supported Python version, starting with this
+    machine's version.
+
+    Each wheel is downloaded only when the caller asks for it. Source packages are left out, because they would be built
+    for this machine.
+    """
     machine = _WHEEL_ARCHITECTURES.get(architecture, architecture)
     tags = [*(f"manylinux_2_{minor}" for minor in _GLIBC_MINORS), "manylinux2014"]
     download = [

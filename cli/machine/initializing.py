@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
-"""Seconds to wait for the daemons to become ready. Time in which they are busy does not count."""
+"""Seconds to wait for the daemons to become ready. Time in which they use the CPU or wait for the disk does not
+count."""
 READY_CALL_TIMEOUT = 10.0
 
 PROGRAMS: Mapping[str, str] = {
@@ -61,8 +62,8 @@ class NodeOptions:
     """The flags that `init` and `join` share."""
 
     advertise_addr: str = ""
-    """IP address or interface, with or without a port. "" selects the machine's only address, or the one that routes to
-    the manager."""
+    """IP address or interface, with or without a port. If it is "", `init` uses the machine's only address, and `join`
+    uses the address from which it reaches the manager."""
     listen_addr: str = ""
     """IP address, with or without port; "" is 0.0.0.0."""
     data_path_addr: str = ""
@@ -114,7 +115,7 @@ class InitResult:
     address: str
     """The `host:port` that other nodes join."""
     unlock_key: str = ""
-    """Set only with autolock."""
+    """The key that unlocks the manager after a restart; "" unless autolock is on."""
     root_replaced: bool = False
     """Whether the cluster got a new root CA because the old one was no longer trusted. All other nodes must then join
     again."""

@@ -1,9 +1,11 @@
 """Joins a cluster: verifies its CA, gets a certificate for a locally generated key, and starts the daemons.
 
-The token identifies the CA to trust before any secret is sent. The manager's own certificate is used only to fetch the
-CA's, which must match the digest in the token. Nothing is written until the manager has agreed, and it is all removed
-again if the agent does not start. A manager then continues by itself: it joins Raft as a learner, becomes a voter once
-it has caught up, and then opens its socket.
+The CA is verified before any secret is sent. The first connection trusts whichever certificate the manager presents,
+and only fetches the CA certificate, which must match the digest in the join token. Nothing is written to disk until the
+manager has admitted the node, and everything is removed again if the agent does not start.
+
+If the new node is a manager, its daemon does the rest: it joins Raft as a learner, becomes a voter once it has caught
+up, and then opens its local socket.
 """
 
 from __future__ import annotations
@@ -29,9 +31,11 @@ TIMEOUT = 20.0
 """Seconds to wait for each answer of the manager, and for a leader election to finish."""
 RETRY = 0.5
 REGISTER_TIMEOUT = 60.0
-"""Seconds to wait for the agent to register. Time in which the daemons are busy does not count."""
+"""Seconds to wait for the agent to register. Time in which the daemons use the CPU or wait for the disk does not
+count."""
 MANAGER_TIMEOUT = 180.0
-"""Seconds to wait for a new manager to become a Raft voter. Time in which the daemons are busy does not count."""
+"""Seconds to wait for a new manager to become a Raft voter. Time in which the daemons use the CPU or wait for the disk
+does not count."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,7 +49,7 @@ class JoinOptions(initializing.NodeOptions):
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """The manager's answer, with the CA certificate and the private key that the new certificate is for."""
+    """The manager's answer to a join request, with the cluster's CA certificate and the new node's private key."""
 
     answer: IssueResponse
     ca: str
@@ -92,7 +96,8 @@ def join(options: JoinOptions) -> NodeConfig:
 
 
 def _wait_manages(config: NodeConfig) -> None:
-    """Wait until this manager is a voter. A failure undoes nothing, because it may still become one at any moment."""
+    """Wait until this manager is a Raft voter. If the wait fails, the join is not undone, because the manager may still
+    become a voter at any moment."""
     if failure := daemons.wait_until(config, config.socket.exists, MANAGER_TIMEOUT):
         raise Unavailable(
             f"this node has joined, but its manager has not become a voting member ({failure}). "

@@ -61,11 +61,12 @@ class Machine:
     """The name of its veth interface on the host's bridge."""
     directory: Path
     private_dirs: Sequence[str] = ()
-    """Directories of which it has its own copy. With any, it has its own mount namespace."""
+    """Directories of which this machine has its own copy. If there are any, it also has its own mount namespace."""
 
     @property
     def mount_namespace(self) -> Path:
-        """The file that keeps its mount namespace alive. The kernel requires a path that does not propagate into it."""
+        """The file that keeps the machine's mount namespace alive. It is outside the machine's directory, because the
+        kernel refuses to bind a mount namespace at a path whose mounts propagate into that namespace."""
         return self.directory.parent / "namespaces" / self.name
 
     @property
@@ -95,19 +96,20 @@ class Machine:
 
     @property
     def python(self) -> str:
-        """The interpreter that runs its pyswarm: that of the virtual environment `env` in its directory, if there is
-        one."""
+        """The Python interpreter that runs pyswarm on this machine: the one in the virtual environment
+        `<directory>/env` if that exists, and otherwise the current one."""
         own = self.directory / "env/bin/python"
         return str(own) if own.exists() else sys.executable
 
     @property
     def _interpreter(self) -> list[str]:
-        """`python` as a command. -P keeps a checkout in the working directory from hiding the machine's own version."""
+        """The command line that starts `self.python`. In the machine's own virtual environment, -P keeps a pyswarm
+        checkout in the working directory from shadowing the installed version."""
         return [self.python] if self.python == sys.executable else [self.python, "-P"]
 
     def argv(self, command: Sequence[str]) -> list[str]:
-        """Return the command line that runs `command` on this machine. `pyswarm` stands for the machine's own
-        installation, or else this one."""
+        """Return the command line that runs `command` on this machine. The program name `pyswarm` runs the machine's
+        own installation if it has one, and otherwise the installation that runs this code."""
         program, *arguments = command
         if program == "pyswarm":
             # The module's name in 0.1.0, because a machine may run any release (see `environment`).
@@ -180,8 +182,10 @@ class Machine:
         self.end_processes()
 
     def end_processes(self) -> None:
-        """Send SIGKILL until no process is left; the daemons restart each other. Two scans in a row must find none,
-        because one scan can miss a process that was started while it ran."""
+        """Send SIGKILL until no process is left. Once is not enough, because the daemons restart each other.
+
+        Two scans in a row must find no process, because a scan can miss one that starts during the scan.
+        """
         deadline = time.monotonic() + DIE_TIMEOUT
         quiet = 0
         while quiet < 2:
@@ -248,9 +252,10 @@ class Lab:
     private_dirs: Sequence[str] = ()
     """Directories of which each machine has its own copy."""
     forwarding: str = ""
-    """The value of ip_forward before this lab set it; "" if it did not."""
+    """The host's ip_forward value before this lab enabled forwarding; "" if the lab did not set it."""
     bridges: Sequence[str] = ()
-    """The host's bridges before this lab set ip_forward. If one is added, such as Docker's, forwarding stays on."""
+    """The host's bridges before this lab enabled forwarding. If another bridge has appeared since, such as Docker's,
+    `down` leaves forwarding on."""
 
     # ------------------------------------------------------------------------------ its parts
 
@@ -260,7 +265,8 @@ class Lab:
 
     @property
     def table(self) -> str:
-        """The nftables table on the host (for internet), and in each machine (for partitions)."""
+        """The name of the lab's nftables table, both on the host (for internet access) and in each machine (for network
+        partitions)."""
         return f"{self.name}_lab"
 
     @property
@@ -370,8 +376,11 @@ class Lab:
             self._make(machine, prefix)
 
     def _separate_files(self) -> None:
-        """Give each machine a mount namespace with its own copy of the private directories, in which the other
-        machines' directories are empty. Mounts below its own directory stay visible to the host, and the reverse."""
+        """Give each machine its own mount namespace.
+
+        In that namespace, the machine has its own copy of `private_dirs`, and the other machines' directories are
+        empty. Mounts below the machine's own directory propagate in both directions between the machine and the host.
+        """
         namespaces = self.machines[0].mount_namespace.parent
         namespaces.mkdir()
         _call("mount", "--bind", "--make-private", str(namespaces), str(namespaces))
@@ -489,8 +498,8 @@ class Lab:
             self._cut(other, one, can_receive=False)
 
     def _cut(self, source: Machine, target: Machine, *, can_receive: bool) -> None:
-        """Drop the packets that `source` sends to `target`, and unless `can_receive`, those that it receives from it.
-        The rules run before all others, and also see forwarded packets."""
+        """Drop the packets that `source` sends to `target`. Unless `can_receive` is set, also drop those that `target`
+        sends to `source`. The nftables rules run before all others, and also see forwarded packets."""
         out = f"add rule inet {self.table} out ip daddr {target.address} drop"
         arriving = f"add rule inet {self.table} arriving ip saddr {target.address} drop"
         script = [

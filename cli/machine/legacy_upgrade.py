@@ -1,7 +1,8 @@
-"""Upgrades nodes of 0.1.0, which have no upgrade command: a privileged container starts the installer on the host.
+"""Upgrades nodes that run pyswarm 0.1.0, which has no upgrade command.
 
-The container's side is `node_agent.self_update.legacy_launcher`. Its image is assembled here and loaded on the node,
-because 0.1.0 cannot build images on Debian 12's Python.
+A privileged helper container starts the installer on the node's host; the container runs
+`node_agent.self_update.legacy_launcher`. The helper's image is assembled here and loaded on the node, because 0.1.0
+cannot build images on Debian 12's Python.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SETTLE_TIMEOUT = 120.0
-"""Seconds that a node has to finish its upgrade or its rollback once the outcome is decided."""
+"""Seconds that a node's installer has to finish, once it is decided whether to keep the new version or roll back."""
 MAX_PARALLEL_UPLOADS = 4
 """Nodes that get their packages at the same time. All data passes through one manager."""
 POLL_PERIOD = 0.2
@@ -39,8 +39,11 @@ class UpgradeFailed(PyswarmError):
 
 
 class Stage(enum.Enum):
-    """What a node is doing during its upgrade: the text to show, and how many times `--timeout` it may take. The first
-    two get more time, because the node itself rolls back when it stops making progress."""
+    """A stage of a node's upgrade: the text to show, and the stage's time limit as a multiple of `--timeout`.
+
+    INSTALLING and RESTARTING get longer limits, because in these stages the node rolls back by itself if it stops
+    making progress.
+    """
 
     INSTALLING = "installing the package", 10
     RESTARTING = "waiting for the new version to start", 2
@@ -258,8 +261,11 @@ class Upgrade:
             spent[stage] += self._clock.monotonic() - started_at
 
     async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
-        """Return the node's stage (None when there is nothing left to wait for) and its problem. It is healthy when it
-        runs the new version, it is ready, all managers are reachable, and its containers still run."""
+        """Check the node once. Return its current stage and the reason why it is not healthy yet, or "".
+
+        The stage is None once the node is healthy or its installer has given up. A node is healthy when it runs the new
+        version, it is ready, all managers are reachable, and its containers still run.
+        """
         phase, text = await self._phase(step)
         if phase in ("taken back", "failed"):
             return None, text or "the installer gave up"
@@ -299,8 +305,8 @@ class Upgrade:
         return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
 
     async def _wait_settled(self, step: Step, seconds: float) -> tuple[str, str]:
-        """Wait until the node's installer has finished, and return its last phase and text. After `seconds`, the
-        phase is "" and the text says what is still going on."""
+        """Wait until the node's installer has finished, and return its last phase and message. If it has not finished
+        after `seconds`, return "" as the phase, and the reason as the message."""
         end = self._clock.monotonic() + seconds
         while True:
             try:

@@ -17,17 +17,19 @@ _UNSUPPORTED = re.compile(
 _MISSING = re.compile(
     r"No matching distribution found for ([A-Za-z0-9][\w.-]*)(?:\[[\w,.-]*\])?([<>=!~][\w.*<>=!~,+]*)?"
 )
-"""Matches only a name and version specifiers, because the text comes from another machine and is passed to pip."""
+"""Matches pip's error for a missing dependency. It captures only a name and version specifiers, because the error comes
+from another machine and the captured text is passed to the local pip."""
 
 Download = Callable[[str], Iterable[Path]]
 """Yields wheels that satisfy a requirement, the one that most likely fits the node first."""
 
 
 class WheelChoice:
-    """One wheel per project, for one node."""
+    """The wheels to send to one node, with one wheel per Python package."""
 
     def __init__(self, named: Sequence[Path], download: Download) -> None:
-        """`named` are the wheels that the user gave. Several of one project are alternatives."""
+        """Start with the wheels in `named`, which the user gave. If several are for the same package, the first is
+        chosen, and the others are kept as alternatives."""
         self._download = download
         projects = dict.fromkeys(map(_project_of, named))
         self._alternatives: dict[str, Iterator[Path]] = {

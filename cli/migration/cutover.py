@@ -1,7 +1,9 @@
-"""Moves one group from Docker to pyswarm, or back. `journal.Phase` lists the steps.
+"""Moves a group of stacks that share networks or volumes from Docker to pyswarm, or back.
 
-Two rules protect the data. Only one side runs at a time: the other is started when this one is known to have stopped.
-And nothing is overwritten: a copy is made next to the volume that it replaces, compared, and then swapped in."""
+`journal.Phase` lists the steps. Two rules protect the data. First, Docker and pyswarm never run the stacks at the same
+time: each starts them only when the other is known to have stopped them. Second, no volume is overwritten: a copy is
+made next to the volume that it replaces, compared with its source, and then swapped in.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 PROBATION = 5.0
-"""Seconds that all tasks must keep running once they are healthy."""
+"""Seconds that all tasks must keep running after they become healthy, for the migration to succeed."""
 
 
 class _Pair(TypedDict):
@@ -50,7 +52,8 @@ class _Pair(TypedDict):
 
 
 class _FirstHealthy:
-    """A view for `converged` that prints nothing, and records the time since which all services have been healthy."""
+    """A progress display for `converged` that prints nothing. It only records the time since which all services have
+    been healthy."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -65,7 +68,7 @@ class _FirstHealthy:
 
 
 class Cutover:
-    """Carries out the migration of one group, or reverses it, and records each phase in the journal."""
+    """Migrates one group of stacks, or reverses its migration, and records each phase in the journal."""
 
     def __init__(
         self, client: Client, journal: Journal, record: Record, clock: Clock, report: Callable[[str], None]
@@ -87,7 +90,8 @@ class Cutover:
         plan_again: Callable[[], Awaitable[Sequence[Group]]],
         timeout: float | None,
     ) -> None:
-        """Migrate a group that Docker runs. If that fails, Docker runs it again before the error is raised."""
+        """Migrate the stacks from Docker to pyswarm. If that fails, they are returned to Docker before the error is
+        raised."""
         try:
             self._record = await Preparation(self._client, self._record, self._report).run(inventory)
             requests = [self._request(each) for each in self._record.group]
@@ -119,7 +123,7 @@ class Cutover:
         await self._start(timeout, requests, started_at)
 
     async def continue_start(self, timeout: float | None) -> None:
-        """Continue a migration that was interrupted while it started pyswarm."""
+        """Continue a migration that was interrupted while it was starting the stacks in pyswarm."""
         if changed := [name for found in await self._docker.survey() for name in found]:
             raise Conflict(
                 f"{', '.join(changed)} was started or removed in Docker since the migration was interrupted: to keep "
@@ -130,7 +134,7 @@ class Cutover:
     async def _start(
         self, timeout: float | None, requests: Sequence[DeployRequest], started_at: float | None = None
     ) -> None:
-        """Start the group in pyswarm, or return to Docker."""
+        """Deploy the stacks in pyswarm and wait until they are healthy. If that fails, return them to Docker."""
         try:
             self._report(f"Starting {self._names} in pyswarm")
             for request in requests:
@@ -175,7 +179,8 @@ class Cutover:
     async def _copy_in(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> None:
-        """Run one pass of a copy from Docker. It copies only the changes after the pass `since`, if that is given."""
+        """Run one pass of copying a volume from Docker to pyswarm. `number` identifies this pass. If `since` names an
+        earlier pass, only the changes made after it are copied."""
         await self._send_command(
             volume, ask.ImportDockerVolume(**self._pair(volume), number=number, since=since, final=final)
         )
@@ -187,7 +192,7 @@ class Cutover:
                 await self._send_command(volume, ask.DiscardVolume(name=volume.name))
 
     async def _install_copies(self) -> None:
-        """Turn the finished copies into pyswarm's volumes, each with the node of its data as its home node."""
+        """Turn the finished copies into pyswarm volumes. The node that holds a copy becomes the volume's home node."""
         known = {volume.spec.name: volume for volume in await self._client.volumes()}
 
         async def install(volume: VolumeCopy) -> None:
@@ -204,7 +209,8 @@ class Cutover:
         await for_all(self._volumes, install)
 
     async def _wait_until_healthy(self, timeout: float | None) -> float:
-        """Wait until all services are healthy and have stayed so. Returns the monotonic time when they first were."""
+        """Wait until all services are healthy and have kept running for PROBATION seconds. Returns the monotonic time
+        at which they became healthy."""
         services = [
             each for stack in self._record.group for each in await self._client.services(_label(stack))
         ]
@@ -247,8 +253,12 @@ class Cutover:
     # ---------------------------------------------------------------------------------- back to Docker
 
     async def revert(self, *, copy_back: bool, urgent: bool = False) -> None:
-        """Let Docker run the group again, from whichever phase it is in. With `copy_back`, the data written in pyswarm
-        is copied back. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
+        """Return the stacks to Docker, from any phase of the migration.
+
+        With `copy_back`, the data written in pyswarm is copied back to Docker. Normally, most of it is copied while
+        pyswarm still runs the stacks. With `urgent`, which is for stacks that are down anyway, they are stopped before
+        anything is copied.
+        """
         copied: Sequence[VolumeCopy] = ()
         if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
             if not self._record.suffix:
@@ -269,7 +279,8 @@ class Cutover:
         self._report(f"Docker runs {self._names} again")
 
     async def _prepare_return(self, *, copy_back: bool) -> Sequence[VolumeCopy]:
-        """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those volumes."""
+        """Check that Docker can take over. With `copy_back`, also copy the changed volumes to Docker while pyswarm
+        still runs the stacks. Returns the volumes that were copied."""
         try:
             removed, restarted = await self._docker.survey()
             if removed:
@@ -316,7 +327,7 @@ class Cutover:
             await self._discard_copies()
 
     async def _check_homes(self) -> None:
-        """Raise Conflict if a volume was removed, or has moved off the machine with the original Docker volume."""
+        """Raise Conflict if a pyswarm volume was removed, or is no longer on the machine of its Docker original."""
         for volume in (each for each in self._volumes if not (each.anonymous or each.per_node)):
             try:
                 home = (await self._client.get(Volume, volume.name)).node_id
@@ -341,7 +352,8 @@ class Cutover:
     async def _copy_out(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> Spare:
-        """Like `_copy_in`, from pyswarm into a spare Docker volume."""
+        """Like `_copy_in`, but copy from pyswarm into a spare: a new Docker volume that is later swapped with the
+        original."""
         name = volume.docker_name + self._record.suffix
         request = ask.ExportDockerVolume(
             **self._pair(volume), spare=name, number=number, since=since, final=final
@@ -349,7 +361,10 @@ class Cutover:
         return Spare(volume=volume, name=name, inode=await self._send_command(volume, request))
 
     async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
-        """Complete the copies of all volumes that were written to. `copied` already have their second pass."""
+        """Run the final copy pass, from pyswarm to a spare Docker volume, for every volume that was written to.
+
+        The volumes in `copied` have had two passes already, so only their latest changes are copied.
+        """
         changed = [
             *copied,
             *await self._changed_volumes([each for each in self._volumes if each not in copied]),

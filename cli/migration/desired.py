@@ -20,7 +20,10 @@ from pyswarm.validation.constraints import node_matches
 
 
 def specs_of(stack: Stack, node_id: str) -> StackSpecs:
-    """Return the stack's specs. `node_id` is this machine's node, on which a project runs. Raises Invalid."""
+    """Return the stack's specs. Raises Invalid.
+
+    `node_id` is this machine's pyswarm node. It is used only for a Compose project, whose containers all run there.
+    """
     try:
         if stack.kind == "project":
             return project_plan.specs_of(stack, node_id)
@@ -83,7 +86,7 @@ def with_swarm_labels(nodes: Sequence[Node], inventory: Inventory) -> list[Node]
 
 
 def homes(stack: Stack, service: ServiceSpec) -> set[str]:
-    """Return the names of the nodes that have a service's volumes, and on which it must therefore run."""
+    """Return the names of the nodes that hold a service's volumes. The service must run on these nodes."""
     mounted = {mount.source for mount in service.task.container.mounts}
     found = {volume.node for volume in stack.volumes if volume.name in mounted and not volume.per_node}
     return found if service.mode.kind == "replicated" else set()

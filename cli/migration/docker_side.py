@@ -1,5 +1,5 @@
-"""Stops a group's services and containers in Docker without removing them, and starts them again. Each step can be
-repeated."""
+"""Stops the migrated stacks' services and containers in Docker without removing them, and starts them again. Each step
+is safe to repeat."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ NOWHERE = "node.id==migrated-to-pyswarm"
 
 
 def parked(spec: Json) -> Json:
-    """Return the spec of a service that runs no task and holds no port."""
+    """Return a copy of a Swarm service's spec, changed so that the service runs no task and publishes no port."""
     spec = copy.deepcopy(spec)
     spec["Labels"] = {**(spec.get("Labels") or {}), MIGRATED_LABEL: "true"}
     spec["EndpointSpec"] = {**(spec.get("EndpointSpec") or {}), "Ports": []}
@@ -62,7 +62,7 @@ def start_order(stack: Stack) -> list[list[Json]]:
 
 
 class DockerSide:
-    """Docker's services and containers of one group."""
+    """Stops and starts Docker's services and containers for a group of stacks that are migrated together."""
 
     def __init__(self, client: Client, record: Record) -> None:
         self._client = client
@@ -99,7 +99,8 @@ class DockerSide:
         await self._wait_until_stopped(self._services)
 
     async def survey(self) -> tuple[list[str], list[str]]:
-        """Return the services and containers that were removed from Docker since `stop`, and those that run again."""
+        """Return two lists of service and container names: those removed from Docker since `stop` was called, and those
+        that are running again."""
         removed, running = list[str](), list[str]()
         for service in self._services:
             try:
@@ -195,8 +196,11 @@ class DockerSide:
         return found
 
     async def _wait_until_stopped(self, services: Sequence[SwarmService]) -> None:
-        """Wait until neither Swarm nor any machine has a running task of the services. The machines are asked too,
-        because Swarm forgets a task that it has not seen running before its container has stopped."""
+        """Wait until the services have no running task.
+
+        Swarm's task list is not enough: if Swarm never saw a task running, it drops the task from the list before the
+        container has stopped. So each machine's Docker is also asked for its containers.
+        """
         names = {service.id: service.spec["Name"] for service in services}
 
         async def running() -> list[str]:

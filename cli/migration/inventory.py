@@ -57,9 +57,9 @@ class Machine:
     engine: Engine
     info: Json
     containers: Sequence[Json] = ()
-    """As `GET /containers/json` lists them, including stopped ones."""
+    """The containers as `GET /containers/json` lists them, including stopped ones."""
     volumes: Mapping[str, Json] = field(default_factory=dict[str, Json])
-    """By name."""
+    """The volumes, by name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,7 +67,7 @@ class Inventory:
     """Docker's objects as its API returns them."""
 
     machines: Sequence[Machine]
-    """This machine comes first."""
+    """The machines whose Docker was read. The machine on which the command runs comes first."""
     networks: Sequence[Json] = ()
     details: Mapping[str, Json] = field(default_factory=dict[str, Json])
     """The Compose containers on this machine and their images, as `docker inspect` shows them, by id."""
@@ -112,7 +112,10 @@ async def read_target(client: Client | None) -> Target:
 
 
 async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
-    """Read Docker. `sockets` has Docker's socket by node name; the one under "" is the default."""
+    """Read the objects of each machine's Docker daemon.
+
+    `sockets` maps a node's name to the path of its Docker socket; the key "" holds the default path.
+    """
     local = Engine(name="", socket=sockets[""], local=True)
     try:
         info = await _info(client, local)

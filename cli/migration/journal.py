@@ -1,7 +1,8 @@
-"""Records the progress of each group's migration, so that another run can continue or reverse it.
+"""Records the migration progress of each group of stacks, so that a later run can continue or reverse it.
 
-A phase is written before its first step, and every step can be repeated. The phase says whether Docker or
-pyswarm has the current data."""
+Each phase is recorded before its first step runs, and every step is safe to repeat. The recorded phase shows whether
+Docker or pyswarm has the up-to-date volume data.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +23,16 @@ from pyswarm.errors import Conflict, Fatal
 
 class Phase(StrEnum):
     STOPPING = "stopping"
-    """Docker is being stopped, and the last changes are copied. Docker's data is current."""
+    """The stacks are being stopped in Docker, and the last changes are copied. Docker has the up-to-date data."""
     STARTING = "starting"
-    """pyswarm is being started. From here on, its data is current."""
+    """The stacks are being started in pyswarm. From this phase on, pyswarm has the up-to-date data."""
     MIGRATED = "migrated"
     RETURNING = "returning"
-    """pyswarm is being stopped, and its data is copied into spare Docker volumes."""
+    """The stacks are being stopped in pyswarm, and their data is copied into new Docker volumes (see `Spare`)."""
     SWAPPING = "swapping"
-    """The spare volumes are complete, and are being exchanged with Docker's own."""
+    """The spare volumes are complete, and are being swapped with the original Docker volumes."""
     RESUMING = "resuming"
-    """Docker is being started. Its data is current again."""
+    """The stacks are being started in Docker, which has the up-to-date data again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,7 +47,7 @@ class Spare:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """The plan and the progress of one group."""
+    """The migration plan and the progress of one group of stacks."""
 
     group: Group
     engines: tuple[Engine, ...]
@@ -55,7 +56,7 @@ class Record:
     images: Mapping[str, str] = field(default_factory=dict[str, str])
     """The image of each service, pinned to the digest that it has in pyswarm."""
     suffix: str = ""
-    """Appended to a Docker volume's name to name its spare."""
+    """Appended to a Docker volume's name to form the name of its `Spare`, such as `.kept-20260102-030405`."""
     spares: tuple[Spare, ...] = ()
 
     def engine(self, name: str) -> Engine:
@@ -66,7 +67,8 @@ _FORMAT = TypeAdapter(Record)
 
 
 class Journal:
-    """One file per group. Only its owner can read it, because it has the services' environment variables."""
+    """Stores one `Record` file per group of stacks. Only the owner can read the files, because they contain the
+    services' environment variables."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory

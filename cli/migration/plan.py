@@ -11,14 +11,16 @@ from pyswarm.remote.dockerd import Json
 from pyswarm.validation import lan_networks
 
 MIGRATED_LABEL = "pyswarm.migrated"
-"""Marks a Swarm service that the migration has stopped. On a pyswarm secret, it holds the id of Swarm's secret."""
+"""The label on a Swarm service that the migration has stopped. It is also set on each secret that is copied to pyswarm,
+with the id of the Swarm secret as its value."""
 SLOT = "{{.Task.Slot}}"
-"""The part of a volume's name that each task replaces with its number."""
+"""The placeholder in a volume's name that is replaced by each task's slot (replica) number."""
 _ANONYMOUS_NAME = re.compile(r"[0-9a-f]{64}")
 
 
 def is_anonymous(volume: str) -> bool:
-    """Return whether Docker generated this volume name. Before Docker 23.0, anonymous volumes have no label."""
+    """Return whether Docker generated this volume name. The name is checked because anonymous volumes have no
+    identifying label before Docker 23.0."""
     return bool(_ANONYMOUS_NAME.fullmatch(volume))
 
 
@@ -42,8 +44,10 @@ def is_on_lan(network: Json) -> bool:
 
 
 def first_health_check_delay(healthcheck: Json, *, in_image: bool = False) -> float:
-    """Return the seconds until a container's first health check; 0 if it has none. `in_image` says that the image has
-    a check, which applies unless `healthcheck` has its own test."""
+    """Return the seconds until a container's first health check; 0 if it has none.
+
+    Set `in_image` if the image defines a health check, which applies unless `healthcheck` has its own test.
+    """
     healthcheck = healthcheck or {}
     if healthcheck.get("Test") == ["NONE"] or not (healthcheck.get("Test") or in_image):
         return 0.0
@@ -102,7 +106,8 @@ class SwarmService:
     name: str
     """Its name in pyswarm."""
     spec: Json
-    """The Swarm spec that `--back` restores. It names the ports that Swarm chose, and the nodes that have the data."""
+    """The Swarm spec that `migrate --back` restores. The published ports that Swarm chose are written into it, and it
+    is constrained to the nodes that hold the service's data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,7 +138,7 @@ class Stack:
     """A project's named volumes, including those that are not copied, such as NFS volumes."""
     held: tuple[HeldVolumes, ...] = ()
     images: Mapping[str, Image] = field(default_factory=dict[str, Image])
-    """By the service's name in pyswarm."""
+    """Each service's image, by the service's name in pyswarm."""
     secrets: tuple[SecretSource, ...] = ()
     configs: tuple[Json, ...] = ()
     ports: tuple[str, ...] = ()
@@ -157,7 +162,7 @@ Group = tuple[Stack, ...]
 
 
 def names(group: Group) -> str:
-    """Return the stacks' names as the command's arguments."""
+    """Return the stacks' names separated by spaces, as they are passed to `pyswarm migrate`."""
     return " ".join(each.name for each in group)
 
 

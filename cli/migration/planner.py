@@ -29,8 +29,11 @@ if TYPE_CHECKING:
 def plan(
     inventory: Inventory, target: Target, chosen: Mapping[str, str], moved: Collection[str] = ()
 ) -> list[Group]:
-    """Return the groups in the order in which they are migrated. `chosen` has the node that the user chose for a
-    volume, and `moved` the names of the stacks that are already migrated."""
+    """Return the groups of stacks that must move together, in the order in which they are migrated.
+
+    `chosen` maps a volume to the node that the user chose with --volume-node. `moved` holds the names of the stacks
+    that are already migrated.
+    """
     stacks = [each for each in _stacks(inventory, target, chosen) if each.name not in moved]
     graph: networkx.Graph[int | tuple[str, ...]] = networkx.Graph()
     for number, stack in enumerate(stacks):

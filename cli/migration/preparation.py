@@ -1,4 +1,5 @@
-"""Copies a group's node labels, secrets, configs, networks and images to pyswarm, while Docker keeps serving."""
+"""Copies the node labels, secrets, configs, networks and images that stacks need from Docker to pyswarm, while Docker
+still runs the stacks."""
 
 from __future__ import annotations
 
@@ -29,12 +30,12 @@ class Preparation:
         self._record = record
         self._report = report
         self._sources: dict[tuple[str, str], tuple[str, str]] = {}
-        """The pinned name of each image that was copied from Docker, and the node that has it, by name and id."""
+        """For each image copied from Docker: (name, image id) -> (name pinned to a digest, id of the node with it)."""
         self._present: set[tuple[str, str]] = set()
-        """The pinned images that nodes already have, each with the node's id."""
+        """A (pinned image name, node id) pair for each image that a node already has."""
 
     async def run(self, inventory: Inventory) -> Record:
-        """Return the record with the images that pyswarm is to run."""
+        """Copy everything to pyswarm, and return the journal record updated with each service's pinned image."""
         client, local = self._client, self._record.engines[0]
         present = await node_client.ready(client)
         nodes = desired.with_swarm_labels(present, inventory)
@@ -63,7 +64,8 @@ class Preparation:
         return replace(self._record, images=images)
 
     async def _copy_secret(self, secret: SecretSource) -> None:
-        """The value passes through memory only, over the cluster's encrypted connections."""
+        """Copy a Swarm secret to pyswarm. Its value passes only through memory and the cluster's encrypted
+        connections."""
         self._report(f"Copying secret {secret.name}")
         engine = self._record.engine(secret.node)
         request = ask.ReadDockerSecret(socket=engine.socket, container=secret.container, path=secret.path)
@@ -76,8 +78,11 @@ class Preparation:
         await self._client.create(SecretSpec(name=secret.name, labels=labels, data=data))
 
     async def _copy_image(self, stack: Stack, service: ServiceSpec, nodes: Sequence[Node]) -> str:
-        """Bring the image that Docker runs, to which its tag may no longer point, to every node that may run the
-        service, and return its pinned name. It is pulled if possible, so that later deploys ask the registry."""
+        """Put the service's image on every node that may run the service, and return its name pinned to a digest.
+
+        This is the exact image that Docker runs, even if its tag now points to another. It is pulled from the registry
+        if possible, so that later deploys also ask the registry. Otherwise it is copied from Docker.
+        """
         image = stack.images[service.name]
         node_ids = [each.id for each in desired.possible_nodes(stack, service, nodes)]
         if image.digest:

@@ -45,7 +45,7 @@ _HOST_CONFIG = {
     "oom_score_adj": "OomScoreAdj",
     "uts": "UTSMode",
 }
-"""The attributes that have the same value as a field of the container's `Config` or `HostConfig`."""
+"""Maps Compose attributes to the fields of a container's `Config` or `HostConfig` whose values are copied unchanged."""
 _CONVERTED = {
     *("Binds", "Mounts", "VolumesFrom", "Tmpfs", "PortBindings", "NetworkMode", "RestartPolicy", "LogConfig"),
     *("Ulimits", "Devices", "NanoCpus", "ShmSize", "PidMode", "IpcMode", "Runtime", *_HOST_CONFIG.values()),

@@ -130,7 +130,8 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
 
 
 def _health_delay(services: Mapping[str, Sequence[Json]]) -> float:
-    """Return the seconds until all services have had their first health check. Along `depends_on`, they add up."""
+    """Return the seconds until all services have had their first health check. The delays add up along a chain of
+    `depends_on`."""
     needs = {name: project_file.dependencies(service[0]) for name, service in services.items()}
     started: dict[str, float] = {}
     healthy: dict[str, float] = {}
@@ -177,7 +178,8 @@ def _address(host_ip: str) -> str:
 
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
-    """Return the name template of a service's anonymous volumes by path, as `pyswarm compose` names them."""
+    """Map the mount path of each of a service's anonymous volumes to its volume name in pyswarm. The name has the form
+    that `pyswarm compose` uses, with a placeholder for the slot."""
     return {mount["Destination"]: f"{mount['Name'][:25]}-{SLOT}" for mount in anonymous_mounts(containers[0])}
 
 
@@ -242,8 +244,11 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
 
 
 def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
-    """Name the settings in which a container differs from its service in the Compose file. The file may have been
-    edited since, or its variables came from the shell that ran `docker compose up`."""
+    """List the settings in which a container differs from its service in the Compose file.
+
+    They can differ if the file was edited after the container was created, or if it used variables of the shell that
+    ran `docker compose up`.
+    """
     wanted, config, base = spec.task.container, container["Config"], image.get("Config") or {}
     has, inherited = set(config.get("Env") or ()), set(base.get("Env") or ())
     variables = ({each for each in wanted.env if "=" in each} - has) | (has - inherited - set(wanted.env))
@@ -321,8 +326,11 @@ def _with_lan_addresses(spec: ServiceSpec, containers: Sequence[Json], lans: set
 
 
 def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]) -> ServiceSpec:
-    """Give a service the replica count, anonymous volumes and ports of its containers. Its dependencies on exited
-    services, such as a schema migration, are dropped, because those are not run again."""
+    """Return the spec with the replica count, anonymous volumes and ports that the service's containers have now.
+
+    Dependencies on services that have exited, such as a schema migration, are dropped, because those services are not
+    run again.
+    """
     sources = _anonymous_sources(containers)
     mounts = spec.task.container.mounts
     declared = {posixpath.normpath(mount.target) for mount in mounts}

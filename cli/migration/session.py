@@ -1,4 +1,5 @@
-"""One run of `pyswarm migrate`: selects the groups, shows their plan, asks, and migrates them one after another."""
+"""One run of `pyswarm migrate`: selects the groups of stacks, shows their plan, asks for confirmation, and migrates
+them one after another."""
 
 from __future__ import annotations
 
@@ -162,7 +163,8 @@ class Session:
         return not self.stacks or any(each.name in self.stacks for each in group)
 
     def _write(self, stack: Stack) -> str:
-        """Write a generated Compose file, and return its path. A file with other content is renamed, not replaced."""
+        """Write a generated Compose file, and return its path. An existing file with different content is renamed to
+        `compose.yml.N`, not overwritten."""
         if not stack.compose_file:
             return ""
         path = self.output / stack.name.replace("/", "-").lstrip(".") / "compose.yml"

@@ -32,7 +32,7 @@ _DIRECT_FIELDS = {
     "cap_drop": "CapabilityDrop",
     "oom_score_adj": "OomScoreAdj",
 }
-"""The attributes that have the same value as a field of the container's spec."""
+"""Maps Compose attributes to the fields of Swarm's `ContainerSpec` whose values are copied unchanged."""
 _CONVERTED = {
     *("Image", "Labels", "Env", "Mounts", "StopGracePeriod", "Healthcheck", "Hosts", "DNSConfig"),
     *("Secrets", "Configs", "Ulimits", "Privileges", "Isolation"),
@@ -41,7 +41,8 @@ _UPDATE_DEFAULTS = {"parallelism": 1, "failure_action": "pause", "monitor": "5s"
 
 
 def service(spec: Json) -> Entry:
-    """Return the attributes that need no other object: all except volumes, networks, secrets and configs."""
+    """Convert a Swarm service spec to Compose attributes, except those that refer to other objects: volumes, networks,
+    secrets and configs."""
     task = spec["TaskTemplate"]
     container = task["ContainerSpec"]
     dns, log = container.get("DNSConfig") or {}, task.get("LogDriver") or {}

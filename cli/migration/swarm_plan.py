@@ -31,7 +31,7 @@ from pyswarm.status import docker_socket
 
 JOBS_PROFILE = "jobs"
 _ON_EVERY_MACHINE = ("/etc/localtime", "/etc/timezone", *docker_socket.PATHS)
-"""Bind mounts that do not tie a service to its node."""
+"""Host paths that every machine has, so that a bind mount of one does not tie a service to its node."""
 _BY_IDENTITY = re.compile(r"\s*node\.(id|hostname)\s*(==|!=)\s*(.+?)\s*", re.IGNORECASE)
 _ACTIVE = ("preparing", "ready", "starting", "running")
 
@@ -122,7 +122,8 @@ class _Planner:
         )
 
     def _key(self, section: str, name: str, entry: Entry) -> str:
-        """Define an object in the file, and return its key: its name without the stack's prefix, if that is free."""
+        """Add an object to a top-level section of the Compose file, and return its key. The key is the object's name
+        without the stack's prefix, with underscores appended if that key is taken."""
         entries, key = self._sections[section], name.removeprefix(f"{self._name}_")
         key = re.sub(r"[^a-zA-Z0-9_.-]+", "-", key).strip("-")
         while True:
@@ -174,7 +175,8 @@ class _Planner:
         return SwarmService(id=service["ID"], name=f"{self._name}_{key}", spec=spec)
 
     def _require_running(self, service: Json) -> None:
-        """Block a service that fails in Swarm: it would fail in pyswarm too, after the downtime has begun."""
+        """Block the migration if Swarm runs fewer replicas of the service than desired. The service would fail in
+        pyswarm too, and only after the downtime has begun."""
         name, wanted = (
             service["Spec"]["Name"],
             service["Spec"]["Mode"].get("Replicated", {}).get("Replicas", 0),
@@ -217,9 +219,10 @@ class _Planner:
     ) -> None:
         """Translate the constraints that name Swarm's nodes, and add constraints for the nodes with the service's data.
 
-        The saved Swarm spec, which `--back` restores, always gets the added constraints. The Compose file needs them
-        only for paths on the node and for volumes on several nodes, because pyswarm keeps a service on the node of any
-        other volume by itself."""
+        The added constraints always go into the saved Swarm spec, which `--back` restores. They go into the Compose
+        file only if the service mounts host paths, or has volumes on several nodes. In all other cases, pyswarm keeps
+        the service on its volumes' node without a constraint.
+        """
         placement = spec["TaskTemplate"].get("Placement") or {}
         own = placement.get("Constraints") or []
         constraints = [self._constraint(each) for each in own]
@@ -246,7 +249,8 @@ class _Planner:
             deploy.setdefault("placement", {})["constraints"] = list(dict.fromkeys(constraints))
 
     def _host_path(self, mount: Json) -> str:
-        """Return the directory or device of the node that a mount uses, also through a volume's options; or ""."""
+        """Return the host path behind a mount: a bind mount's source, or a volume's `device` option. Returns "" if
+        there is none."""
         if mount.get("Type") == "bind":
             return mount["Source"]
         device = (self._volume_settings(mount).get("Options") or {}).get("device", "")
@@ -305,7 +309,7 @@ class _Planner:
     def _mounts(
         self, service: Json, spec: Json, key: str, containers: Sequence[tuple[Machine, Json]]
     ) -> tuple[list[str | Entry], set[str]]:
-        """Return the entries of `volumes`, and the machines that have their data."""
+        """Return the service's `volumes` entries for the Compose file, and the machines that hold the volumes' data."""
         container, first = spec["TaskTemplate"]["ContainerSpec"], len(self._volumes)
         named = self._name_anonymous(service, container, key, containers)
         entries: list[str | Entry] = []
@@ -345,8 +349,11 @@ class _Planner:
     def _name_anonymous(
         self, service: Json, container: Json, key: str, containers: Sequence[tuple[Machine, Json]]
     ) -> dict[str, str]:
-        """If the service has only one container, mount its anonymous volumes by name in the spec `container`, and
-        return their new names."""
+        """Turn the anonymous volumes of a service with a single container into named volumes.
+
+        Adds explicit mounts for them to `container`, the service's `ContainerSpec`, and returns a mapping from each
+        Docker volume name to the new name. The anonymous volumes of other services start empty.
+        """
         mounts, named = list(container.get("Mounts") or ()), dict[str, str]()
         declared = {mount.get("Source") for mount in mounts}
         single = len(containers) == 1 and service["Spec"]["Mode"].get("Replicated", {}).get("Replicas") == 1
@@ -397,8 +404,11 @@ class _Planner:
         return self._key("volumes", name, entry)
 
     def _volume_settings(self, mount: Json) -> Json:
-        """Return the `Driver` and `Options` of a mount's volume. Docker ignores the mount's own if the volume exists,
-        so they come from a machine that has it, preferably one that uses it."""
+        """Return the `Driver` and `Options` of a mount's volume.
+
+        If the volume exists, Docker ignores the settings in the mount. So they are read from a machine that has the
+        volume, preferably one on which a task uses it.
+        """
         source = mount.get("Source") or ""
         holders = sorted(self._machines_with_volume(source), key=lambda each: not _task_mounts(each, source))
         driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}
@@ -413,7 +423,8 @@ class _Planner:
         ]
 
     def _machines_with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
-        """Return the machines whose data of a volume is copied: those on which a running task has it mounted."""
+        """Return the machines from which a volume's data is copied: those on which a running task has it mounted. If no
+        task does, return the machines that have the volume, or only the one that the user chose."""
         used = [each for each in holders if _task_mounts(each, volume)]
         hosts, choice = ", ".join(each.engine.name for each in used or holders), self._chosen.get(volume)
         found = used or [each for each in holders if choice in (None, each.engine.name)]
@@ -544,7 +555,8 @@ def _image(spec: Json, containers: Sequence[tuple[Machine, Json]]) -> Image:
 
 
 def _constraints_for_nodes(attribute: str, nodes: set[str], values: Mapping[str, str]) -> list[str]:
-    """Return the constraints that allow only these nodes. `values` has the attribute's value for every node."""
+    """Return placement constraints on `attribute`, such as `node.id`, that allow only `nodes`. `values` maps the name
+    of every node to its value of that attribute."""
     others = [value for name, value in sorted(values.items()) if name not in nodes]
     if others and len(nodes) == 1:
         return [f"{attribute}=={values[name]}" for name in nodes]

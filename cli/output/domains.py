@@ -45,8 +45,10 @@ async def wait_until_settled(
 async def show_addresses(
     client: Client, specs: Iterable[ServiceSpec], *, wait: bool, write: Callable[[str], None] = click.echo
 ) -> None:
-    """Print the services' URLs; with `wait`, once they answer. A problem is only a warning, because the services run
-    and the cluster keeps trying."""
+    """Print the URLs of the services' domains. With `wait`, first wait for the domains to answer.
+
+    A domain's problem is only a warning, because the services are running and the cluster keeps retrying.
+    """
     names = {spec.name for spec in specs if spec.domains}
     if not names:
         return

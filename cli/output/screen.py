@@ -1,4 +1,7 @@
-"""Fits tables to the terminal's width and highlights bad states in red. Only `width` looks at the terminal."""
+"""Fits tables to the terminal's width and highlights bad states in red.
+
+Only the function `width` queries the terminal.
+"""
 
 from __future__ import annotations
 

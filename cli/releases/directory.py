@@ -39,9 +39,10 @@ async def deploy_directory(
 ) -> DeployResponse:
     """Load the Compose `files` below `directory`, validate them, `build` their images and deploy them as `release`.
 
-    Returns as soon as the managers have accepted the revision; `pyswarm.remote.releases.outcome` waits for the rest.
-    If this raises, nothing has changed and no revision was made. All project files are read through `disk`.
-    `prepare` may change or refuse the specs before anything is built."""
+    Returns as soon as the managers have accepted the revision; use `pyswarm.remote.releases.outcome` to wait for the
+    rollout. If this raises, nothing has changed and no revision was made. All project files are read through `disk`.
+    `prepare` may change or refuse the specs before anything is built.
+    """
     check_name(stack)
     recorder, environ = Recorder(disk), environ or {}
     try:

@@ -36,7 +36,7 @@ _IMPLIED: dict[str, object] = {
     "update.monitor": 5.0,
     "rollback.monitor": 5.0,
 }
-"""Defaults that Docker's client spells out and the file leaves out."""
+"""Default values that Docker's client sends explicitly, and that the generated Compose file omits."""
 _BOOKKEEPING = ("asked", f"labels.{IMAGE_LABEL}", "task.placement.platforms")
 
 
@@ -86,7 +86,8 @@ class _Writer:
         return name.removeprefix(f"{self._stack}_")
 
     def _declare(self, section: str, name: str, entry: Entry | None) -> str:
-        """Add a top-level object, which is external if it has no entry, and return its key."""
+        """Add an object to a top-level section, such as `networks`, and return its key. If `entry` is None, the object
+        is declared external."""
         if entry is None:
             self._sections[section][name] = {"external": True}
             return name

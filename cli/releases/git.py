@@ -92,7 +92,8 @@ async def _source(client: Client, name: str) -> GitSource | None:
 
 
 async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
-    """Wait until the requested commit is live. Raises an error if it is broken, or was rolled back."""
+    """Show the deploy's progress until the requested commit is live. Raises an error if the commit cannot be deployed,
+    or was rolled back."""
     from cli.releases import rollout
 
     if options["detach"]:

@@ -1,7 +1,8 @@
-"""Loads, builds and deploys one commit: a child process of the leader (`manager.git.follower`).
+"""Loads, builds and deploys one git commit. The leader runs this as a child process (`manager.git.follower`).
 
-It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output. All its calls are made on behalf
-of the user who connected the repository."""
+It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output. All its API calls are made on
+behalf of the user who connected the repository.
+"""
 
 from __future__ import annotations
 

@@ -40,8 +40,10 @@ async def pre_deploy(client: Client, revision: StackRevision, options: Mapping[s
 
 
 async def follow(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> None:
-    """Show the services' progress until the revision has succeeded. Raises NotConverged if it has not; for an atomic
-    one, only once its rollback has ended."""
+    """Show the services' progress until the revision has succeeded. Raises NotConverged if it fails.
+
+    A failed atomic revision is rolled back automatically; the error is raised only after that rollback has ended.
+    """
     if not revision.atomic:
         try:
             await _converge(client, revision, options)
@@ -63,8 +65,8 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
 
 
 async def _outcome(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> StackRevision:
-    """Show progress until the leader has recorded the revision's outcome, and return the revision. The client's own
-    view of the rollout is ignored, because only the leader's triggers a rollback."""
+    """Show progress until the leader has recorded the revision's outcome, and return the revision. A failure that this
+    client detects is ignored, because only the leader decides whether to roll back."""
 
     async def show() -> None:
         with suppress(NotConverged):

@@ -13,7 +13,8 @@ _URL = re.compile(
     r"(?::(?P<port>[0-9]{1,5}))?(?P<path>/[\w./@+-]*)?",
     re.ASCII,
 )
-"""No part can begin with a dash or hold a shell character, so none can become an option or a command of `ssh`."""
+"""Matches an `ssh://` URL. No part may begin with a dash or contain a shell metacharacter, so that `ssh` cannot take it
+for an option or a command."""
 
 
 @dataclass(frozen=True, slots=True)

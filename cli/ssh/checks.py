@@ -27,15 +27,15 @@ class Membership:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """What `probe` in `server.sh` reports."""
+    """The properties of a server, as the function `probe` in `server.sh` reports them."""
 
     system: str = ""
-    """Such as `debian 12`."""
+    """The distribution and its version, such as `debian 12`."""
     has_apt: bool = False
     machine: str = ""
-    """As `uname -m` prints it."""
+    """The CPU architecture, as `uname -m` prints it."""
     python: tuple[int, int] | None = None
-    """The version that is installed or that apt would install; None if apt has no lists yet."""
+    """The Python version that is installed or that apt would install; None if apt has no package lists yet."""
     free: Mapping[str, int] = field(default_factory=dict[str, int])
     """Free bytes by directory."""
     listening: frozenset[int] = frozenset()
@@ -48,7 +48,7 @@ class Facts:
     """The path of the installed pyswarm."""
     version: str = ""
     occupied: bool = False
-    """Whether something else is in `HOME`."""
+    """Whether the installation directory, /opt/pyswarm, exists and holds something other than pyswarm."""
     member: Membership | None = None
     unreachable: Mapping[str, str] = field(default_factory=dict[str, str])
     """The connection error for each `host:port` of a manager that the server cannot reach."""

@@ -23,7 +23,8 @@ _OPTIONS = (
     *("RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no"),
 )
 _MAX_DIRECTORY_LENGTH = 45
-"""A socket's path has at most 103 bytes on macOS, and `ssh` appends 58."""
+"""The longest allowed path of the socket directory. A socket's path has at most 103 bytes on macOS, and the name that
+`ssh` appends takes 58."""
 
 Stream = int | IO[bytes]
 
@@ -54,9 +55,10 @@ def _command_line(address: Address, *options: str) -> list[str]:
 
 
 def start(address: Address, command: Sequence[str], stdin: Stream, stdout: Stream) -> subprocess.Popen[bytes]:
-    """Start a command on the server, with standard error on a pipe. `ssh` asks its questions on the terminal.
+    """Start a command on the server, with standard error on a pipe. `ssh` shows its own prompts on the terminal.
 
-    `ssh` does not receive Ctrl-C, because commands such as `compose up` still need the connection after that."""
+    SIGINT is blocked for `ssh`, because commands such as `compose up` still need the connection after Ctrl-C.
+    """
     line = [*_command_line(address), shlex.join(command)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:

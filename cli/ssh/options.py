@@ -47,7 +47,7 @@ def sudo_password(from_stdin: bool, address: Address) -> str:
 
 
 def prompt_for_password(address: Address, alternative: str = "use a login that needs none") -> str:
-    """Ask for sudo's password on the terminal. Raises Invalid if there is none."""
+    """Prompt for the sudo password. Raises Invalid if standard input is not a terminal."""
     if not sys.stdin.isatty():
         raise Invalid(f"sudo on {address} needs a password: run this on a terminal, or {alternative}")
     return click.prompt(f"sudo password for {address}", hide_input=True, err=True)
@@ -81,7 +81,8 @@ def given_flags(*, without: Collection[str]) -> list[str]:
 
 
 def given_arguments() -> list[str]:
-    """Return the positional arguments of the running command, after `--`. Only variadic ones are supported."""
+    """Return `--` followed by the positional arguments of the running command, or [] if it has none. Only variadic
+    click arguments are supported."""
     ctx = click.get_current_context()
     names = (param.name or "" for param in ctx.command.params if isinstance(param, click.Argument))
     values = [str(value) for name in names for value in ctx.params[name]]

@@ -1,7 +1,9 @@
-"""Packs what a server needs to get this machine's version of pyswarm.
+"""Packs the files that install this machine's version of pyswarm on a server.
 
-pyswarm itself is pure Python, so its wheel fits every server. Each dependency is packed from this machine's
-installation too if it fits. The server's pip downloads the others, in the same versions if they exist for it."""
+pyswarm itself is pure Python, so its wheel works on every server. Each dependency installed on this machine is packed
+as a wheel too, if it is compatible with the server. The server's pip downloads the other dependencies, in the same
+versions as on this machine where those are available.
+"""
 
 from __future__ import annotations
 

@@ -54,7 +54,8 @@ class _Job:
     server: Server
     facts: Facts
     title: str
-    """The progress line for that command; "" if the server is already a node and is only started."""
+    """The progress line shown while `pyswarm ARGUMENTS` runs; "" if the server is already a node and is only
+    started."""
     arguments: Sequence[str]
     stdin: str = ""
 
@@ -131,8 +132,11 @@ def _check_context(name: str, address: Address) -> bool:
 
 
 def _advertised(server: Server, request: Request) -> list[str]:
-    """Return --advertise-addr unless the user gave it: the address to listen on, or else the one at which SSH reached
-    the server. Cloud servers often have several addresses, and `init` would refuse to choose."""
+    """Return an --advertise-addr flag for the server, or [] if the user gave one.
+
+    Its value is the --listen-addr address, or else the address at which SSH reached the server. The flag is needed
+    because cloud servers often have several addresses, and `init` refuses to choose among them.
+    """
     if _host_in(request, "--advertise-addr"):
         return []
     if (listen := _host_in(request, "--listen-addr")) not in ("", "0.0.0.0"):
@@ -248,7 +252,8 @@ def _path_problems(cluster: _Cluster, facts: Facts) -> list[str]:
 
 
 async def _check_paths(client: Client, new: set[str], cluster: _Cluster) -> None:
-    """Warn if overlay traffic does not pass between the nodes. The agents test this, so it follows the join."""
+    """Warn if overlay traffic does not pass between the nodes. This runs after the join, because the nodes' agents do
+    the probing."""
     from cli.machine import tunnels
 
     if new:

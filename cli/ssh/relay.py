@@ -1,7 +1,7 @@
 """Runs on a server, and connects its standard input and output to a local socket: `relay.py SOCKET|PORT`.
 
-The client sends this file at the start of each session, so it needs nothing but Python on the server, and works where
-sshd forbids forwarding. Its start-up time is part of every command: it imports only what the interpreter has built in.
+The client sends this file at the start of each SSH session, so the server needs nothing but Python, and the relay works
+even where sshd forbids forwarding. It imports only built-in modules, because its startup time adds to every command.
 """
 
 import _socket

@@ -27,8 +27,10 @@ _AS_ROOT = (
 
 
 def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
-    """Make a top-level command run as root on the server of `-H ssh://...`. A context does not select a machine,
-    because it can fail over to another one."""
+    """Decorate a top-level command so that, with `-H ssh://...`, it runs as root on that server.
+
+    An SSH context does not have this effect: it can fail over between managers, so it identifies no single machine.
+    """
 
     @functools.wraps(command)
     def callback(*args: P.args, **kwargs: P.kwargs) -> T:

@@ -16,15 +16,17 @@ from pyswarm.errors import Fatal, PermissionDenied
 
 _SCRIPT = Path(__file__).with_name("server.sh")
 _LOAD = 'IFS= read -r -N "$1" script || exit; shift; eval "$script"; "$@"'
-"""Reads the script from standard input, and leaves the rest of the input to the function that it calls."""
+"""Shell code that reads `server.sh` from standard input and calls one of its functions. The rest of the input is left
+for that function."""
 _IDENTIFY_LOGIN = (
     'if [ "$(id -u)" = 0 ]; then way=root; elif ! command -v sudo > /dev/null; then way=none; '
     "elif sudo -k -n true 2> /dev/null; then way=sudo; else way=password; fi; "
     'echo; echo "$way $(id -un) $SSH_CONNECTION"'
 )
-"""Prints how the login can become root, its user name, and the addresses of the connection."""
+"""Shell code that prints how the SSH user can become root, the user's name, and the connection's addresses."""
 _SUDO_WITH_PASSWORD = ("sudo", "-k", "-S", "-p", "")
-"""With -k, sudo reads the password even if it has a cached one, so the line never reaches the command."""
+"""The sudo command that reads the password from standard input. With -k, sudo reads it even if it has cached
+credentials, so the password is never left in the input of the command that sudo runs."""
 
 AskPassword = Callable[[Address], str]
 
@@ -37,7 +39,7 @@ class Server:
     login: str
     """The user that `ssh` logs in as."""
     ip: str
-    """The server's own address in this connection."""
+    """The server's IP address in this SSH connection, as the server itself sees it."""
     sudo: tuple[str, ...] = ()
     password: bytes = field(default=b"", repr=False)
     """sudo's password with a newline, if it needs one. It travels on standard input."""

@@ -27,7 +27,8 @@ _START_RELAY = (
     'if [ -d "$d" ] && [ ! -x "$d" ] || { [ -S "$s" ] && [ ! -w "$s" ]; }; then sudo="sudo -n"; fi; '
     'exec $sudo python3 -I -S -c "import sys; exec(sys.stdin.buffer.read($2))" "$s"'
 )
-"""Runs the relay that arrives on standard input; with sudo if the login has no access to the socket."""
+"""Shell code that reads `relay.py` from standard input and runs it, with sudo if the SSH user has no access to the
+manager's socket."""
 _CHUNK = 256 * 1024
 
 
@@ -135,7 +136,8 @@ class Tunnel:
 
 
 def _read_greeting(opened: socket.socket) -> bytes:
-    """Return the relay's answer, or b"" if the session ended without one. Nothing after it is consumed."""
+    """Return the status in the relay's greeting line, or b"" if the session ended without one. No bytes after that line
+    are consumed."""
     line = b""
     with contextlib.suppress(ConnectionResetError):
         while byte := opened.recv(1):
