@@ -1,13 +1,16 @@
-"""A helper process that accesses a container's files and processes after changing its root to the container's.
+"""A helper process that accesses a container's files and processes after a chroot into the container's root.
 
 Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [owner=UID:GID] [any-kind] [handed-over] | ps`.
 
-PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it.
+PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it. The
+first three options of `write` are described at the function `write`. With `handed-over`, standard input is a socket
+from the Engine API server (see `streams.receive_archive`).
 
 The container may be hostile, and its image may be empty. So the kernel resolves every path below the container's root,
-no program from the image is run, and no code is loaded from it (a library loaded late caused CVE-2019-14271 in `docker
-cp`). All modules, nearly all from the standard library, are imported up front. An error is written to standard error as
-one line of JSON."""
+no program from the image is run, and no code is loaded from it (a library loaded late caused CVE-2019-14271 in
+`docker cp`). All modules, nearly all from the standard library, are imported up front. An error is written to standard
+error as one line of JSON.
+"""
 
 from __future__ import annotations
 
@@ -194,8 +197,11 @@ _KERNELS = ("dev", "proc", "sys")
 
 
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, owner: str = "") -> None:
-    """Extract an archive into a directory. The files belong to `owner` (`UID:GID`), or else to root, unless `keep`
-    preserves their owners."""
+    """Extract a tar archive into the directory `path`.
+
+    The files get the owner `owner` (`UID:GID`) if it is given. Otherwise they keep the owners in the archive if `keep`
+    is set, and belong to root if not. With `any_kind`, a directory may replace a non-directory, and vice versa.
+    """
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise HelperError("Invalid", "extraction point is not a directory")
     stream = ForwardOnlyReader(source)
@@ -210,10 +216,12 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False, ow
 
 
 def _remove_existing(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
-    """Remove the file that an archive member replaces.
+    """Remove the existing file at the path of an archive member, before the member is extracted.
 
-    tarfile would write into the existing file, which follows a link to another file and fails for a running executable.
-    A file that is a mount point stays and is overwritten in place."""
+    Otherwise tarfile would write into the existing file. If that file is a link, this would change another file, and if
+    it is a running executable, the write would fail. A file that is a mount point cannot be removed, and is overwritten
+    in place.
+    """
     old = Path(path, member.name.lstrip("/"))
     linked = Path(path, member.linkname.lstrip("/"))
     if member.islnk() and (old == linked or not linked.exists()):

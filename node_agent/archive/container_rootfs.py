@@ -1,7 +1,9 @@
 """Locates the files of a running or stopped container.
 
-A running container is accessed through its init process, including its mounts. A stopped standalone container keeps its
-files; its root and volumes are mounted for the duration of a request."""
+The files of a running container, including its mounts, are accessed through its init process (`/proc/PID/root`). A
+stopped standalone container (as from `docker run`) keeps its files; its root and volumes are mounted for the duration
+of a request.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +52,9 @@ class Target:
     task: str = ""
     """The id of the container's task, if the container belongs to a service or is running."""
     container: Task | None = None
-    """A standalone container, described as the task that would start it. The task's id and layer are the container's
-    id."""
+    """A standalone container, represented by the task that would run it. In this task, both `id` and `layer` (the name
+    of the writable layer) hold the container's id.
+    """
 
 
 def target(request: FilesRequest[Any]) -> Target:

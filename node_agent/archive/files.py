@@ -72,8 +72,8 @@ class Files:
             await _wait_for_helper(process)
 
     async def read_to(self, name: str, target: Target, path: str, *, bare: bool = False) -> None:
-        """Archive a container's file or directory like `read`, but have the helper process write directly to
-        the transfer socket `name`.
+        """Archive a container's file or directory like `read`, but have the helper process write the archive directly
+        to the Engine API server. `name` identifies the Unix socket that the server opened for this transfer.
         """
         async with self._container_files.files(target) as paths:
             with self._connect(name) as connection:
@@ -90,8 +90,8 @@ class Files:
     async def write_from(
         self, name: str, target: Target, path: str, *, options: Sequence[str], owner: str = ""
     ) -> None:
-        """Extract an archive into a container like `write`, but have the helper process read directly from
-        the transfer socket `name`.
+        """Extract an archive into a container like `write`, but have the helper process read the archive directly from
+        the Engine API server. `name` identifies the Unix socket that the server opened for this transfer.
         """
         async with self._container_files.files(target) as paths:
             arguments = ("write", path, *options, *_owner(paths, owner), "handed-over")
@@ -101,8 +101,10 @@ class Files:
                     await _wait_for_helper(process)
 
     def _connect(self, name: str) -> socket.socket:
-        """Connect to a transfer socket next to the Engine API's socket. Raises Invalid unless the Engine API created
-        it."""
+        """Connect to the Unix socket `name`, which the Engine API server opened for one archive transfer, in the
+        directory of its main socket. Raises Invalid if `name` is not the name of such a socket, or if the connection
+        fails.
+        """
         if self._engine_socket is None or not _SOCKET.fullmatch(name):
             raise Invalid(f"cannot copy files: there is no transfer socket {name!r}")
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -169,13 +171,17 @@ def _stat_directly(root: Path, path: str) -> Any:
 
 
 def _view_with_mounts(paths: RootPaths) -> dict[str, Any]:
-    """Return the helper's PLACE argument for the file system as the container's processes see it."""
+    """Return the first argument of `archive_helper` (PLACE, a JSON object) that makes it see the file system as the
+    container's processes do.
+    """
     mounts = [(mount.source, mount.target, "ro" in mount.options) for mount in paths.mounts]
     return {"root": str(paths.root), "mounts": mounts}
 
 
 def _view_without_mounts(paths: RootPaths) -> dict[str, Any]:
-    """Return the helper's PLACE argument for the file system without the container's mounts."""
+    """Return the first argument of `archive_helper` (PLACE, a JSON object) that makes it see the container's file
+    system without the container's mounts.
+    """
     return {"root": str(paths.layered)}
 
 

@@ -20,10 +20,11 @@ _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
 
 @contextmanager
 def receive_archive(connection: socket.socket) -> Generator[Any]:
-    """Provide the archive that the Engine API server sends over `connection` after one initial byte.
+    """Yield a stream of the tar archive that the Engine API server sends over the Unix socket `connection`.
 
-    That byte may carry the file descriptor of the Docker client's own connection. In that case the archive
-    uses HTTP chunked encoding, and the rest of it is read directly from the client.
+    The server first sends a single byte, to which it may attach the file descriptor of the Docker client's HTTP
+    connection. In that case `connection` carries only the start of the request body, in HTTP chunked encoding, and the
+    rest is read directly from the client.
     """
     _, clients, _, _ = socket.recv_fds(connection, 1, 1)
     with connection.makefile("rb") as sent:

@@ -1,7 +1,8 @@
 """Write, read and merge Docker's image archives (`docker save`).
 
-An image that is loaded from an archive gets a new manifest, and so a new digest. Services are pinned to digests, so the
-archive also carries the image's earlier manifests, in a file that Docker ignores."""
+Loading an image from an archive gives it a new manifest, and so a new digest. Services are pinned to the original
+digest, so pyswarm also stores the image's original manifests in the archive, in a file that Docker ignores.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +93,9 @@ class Archives:
         return loaded
 
     def _record_origins(self, image_id: str, known: object) -> None:
-        """Record the digests that the archive lists for an image, but only those that its manifests confirm."""
+        """Record the registry digests that the archive lists for a loaded image. A digest is accepted only if a
+        manifest in the archive has that digest and refers to this image.
+        """
         if not isinstance(known, dict):
             return
         found = cast("Mapping[str, Any]", known)
@@ -134,7 +137,9 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _name_suffix(image: StoredImage, reference: str) -> str:
-    """Return `:NAME` for the image's name in an archive; nothing if the reference is an id."""
+    """Return the suffix `:NAME` that sets the name under which an image is saved in an archive, or "" if the reference
+    is an image id.
+    """
     with suppress(Invalid):
         wanted = parse(reference)
         tags = [name for name in wanted.local_names if wanted.tag and name in image.names]

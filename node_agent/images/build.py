@@ -12,9 +12,11 @@ from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
 
 _CAPABILITIES = ("CAP_AUDIT_WRITE", "CAP_MKNOD", "CAP_NET_RAW")
-"""The capabilities that Docker gives to a step and buildah does not."""
+"""The capabilities that Docker gives to a build step and buildah does not."""
 _RESOLVER = ("--dns=127.0.0.11", "--dns-option=ndots:0")
-"""The DNS server in a container's network namespace."""
+"""The flags that make build steps use the embedded DNS server, when they run in an existing network namespace
+(`ns:PATH`).
+"""
 _HIGHEST_ULIMIT = 1_048_576
 LIMITS = (
     *("cgroup-parent", "cpu-period", "cpu-quota", "cpu-shares", "cpuset-cpus", "cpuset-mems"),
@@ -23,10 +25,12 @@ LIMITS = (
 
 
 def default_ulimits() -> Mapping[str, int]:
-    """Return the limits of open files and processes for steps, capped at this process's hard limits.
+    """Return the default ulimits of build steps for open files and processes, capped at this process's hard limits.
 
-    Unless it is given these limits, buildah 1.39 raises both to 1048576, which fails without CAP_SYS_RESOURCE. buildah
-    1.28 lowers its own limit of processes to the kernel's pid_max, so a step cannot have more than that."""
+    Without explicit limits, buildah 1.39 raises both to 1048576, which fails without CAP_SYS_RESOURCE. The process
+    limit is also capped at the kernel's pid_max, because buildah 1.28 lowers its own limit to that value and a step
+    cannot exceed it.
+    """
     processes = min(int(Path("/proc/sys/kernel/pid_max").read_text()), _HIGHEST_ULIMIT)
     return {
         "nofile": _capped(resource.RLIMIT_NOFILE, _HIGHEST_ULIMIT),

@@ -1,4 +1,6 @@
-"""Fetch the inputs that a Dockerfile's translation depends on: base images, and digests of mounted files."""
+"""Fetch the inputs needed to translate a user's Dockerfile into one for buildah: base images, and digests of the files
+that `RUN --mount` mounts.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ from pyswarm.images.references import image_id, parse
 
 
 class BuildInputs:
-    """Translates one build's Dockerfile, fetching each input that the translation asks for."""
+    """Translates one build's Dockerfile into a Dockerfile for buildah, and fetches each input that the translator
+    needs, such as a base image.
+    """
 
     def __init__(self, library: Library, request: BuildImage, build: Build, stages: StageBuilder) -> None:
         self._stages = stages

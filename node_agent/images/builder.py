@@ -34,8 +34,9 @@ from pyswarm.images.instructions import instructions
 from pyswarm.images.references import insecure, parse
 
 COMMIT_PREFIX = "made of container "
-"""In an image's history, this precedes the id of the container that was committed and the id of that container's
-image."""
+"""The start of the history comment of an image made by `docker commit`. The comment continues with the id of the
+committed container and the id of that container's image.
+"""
 _CHANGES = (
     "CMD",
     "ENTRYPOINT",
@@ -97,8 +98,10 @@ class Builder:
     ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
-        With `own_context` the context is a copy made for this build, which may be changed. With `files` it is the
-        node's mirror of a client's context, which has no ignored files. Raises Invalid with the step that failed."""
+        `own_context` means that the build context is a private copy for this build, so it may be modified. `files` is
+        given if the context is the node's cached copy of a client's context (a mirror), from which the files that
+        `.dockerignore` excludes are already absent. Raises Invalid, naming the step that failed.
+        """
         if len(request.platforms) > 1:
             raise Invalid(
                 f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
@@ -215,8 +218,11 @@ class Builder:
     async def _create_from(
         self, base: str, fill: Callable[[str], Awaitable[None]], metadata: ImageMetadata, history: str = ""
     ) -> str:
-        """Create an image from `base` and the files that `fill` writes into a container of it. `history` is the comment
-        of the new history entry."""
+        """Create an image by adding files to the image `base`, and return its id.
+
+        `fill` is called with the name of a buildah working container made from `base`, and writes the files into it.
+        `history` is the comment of the new history entry.
+        """
         base, onbuild = await self._without_triggers(base)
         configured = await self._with_config(base, metadata.instructions) if metadata.instructions else ""
         base, added = await self._without_triggers(configured or base)
@@ -246,7 +252,9 @@ class Builder:
         return image_id
 
     async def _without_triggers(self, base: str) -> tuple[str, Sequence[str]]:
-        """Return the image without its ONBUILD triggers, which `buildah from` would run, and those triggers."""
+        """Return the id of a copy of the image that has no ONBUILD triggers, and the triggers that were removed.
+        `buildah from` would run them otherwise.
+        """
         if base == "scratch":
             return base, ()
         return await stripped(self._library, base), triggers(self._library, base)
@@ -273,7 +281,9 @@ def _short_path(directory: Path) -> Generator[Path]:
 
 
 class _Output:
-    """Passes on the output of a build as if buildah had been given the user's Dockerfile."""
+    """Forwards buildah's build output, rewritten to show the steps of the user's Dockerfile instead of those of the
+    translated one that buildah runs.
+    """
 
     def __init__(self, translation: dockerfile.Translation, progress: Progress, *, mark_errors: bool) -> None:
         self._translation = translation
@@ -309,7 +319,9 @@ def _files(translation: dockerfile.Translation, work: Path) -> Iterator[str]:
 
 
 def _ignore_file(request: BuildImage | None, work: Path) -> Path:
-    """Write the ignore file for buildah into `work`; without a request it ignores nothing."""
+    """Write the request's `.dockerignore` patterns to a file for buildah in `work`, and return its path. If `request`
+    is None, the file is empty.
+    """
     original = ignore_file_of(Path(request.context), request.dockerfile) if request else None
     patterns = ignored(original.read_text(errors="surrogateescape")) if original else ()
     (work / "ignored").write_text(dockerfile.ignore_file(patterns), errors="surrogateescape")
@@ -317,8 +329,11 @@ def _ignore_file(request: BuildImage | None, work: Path) -> Path:
 
 
 def _remove_ignored(context: Path, dockerfile_name: str) -> None:
-    """Delete the files that `.dockerignore` excludes. buildah would miss exceptions with wildcards, and mount excluded
-    files."""
+    """Delete the files that `.dockerignore` excludes from the build context.
+
+    buildah's own handling is not enough: it overlooks `!` exceptions that contain wildcards, and includes excluded
+    files in mounts of the context.
+    """
     ignore_file = ignore_file_of(context, dockerfile_name)
     if ignore_file is None:
         return

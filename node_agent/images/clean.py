@@ -18,8 +18,9 @@ from pyswarm.images.references import familiar, parse
 
 _MIN_AGE = 3600.0
 HIGH_THRESHOLD, LOW_THRESHOLD = 0.85, 0.80
-"""Garbage collection starts when this much of the disk is used, and stops below the second value (kubelet's
-defaults)."""
+"""Garbage collection starts when the used fraction of the disk reaches HIGH_THRESHOLD, and stops when it falls below
+LOW_THRESHOLD. These are kubelet's defaults.
+"""
 
 
 class Cleaner:
@@ -32,10 +33,12 @@ class Cleaner:
         self._pulls = pulls
 
     async def remove(self, reference: str, *, force: bool = False, parents: bool = True) -> Sequence[str]:
-        """Remove a name, and the image with its last name. Returns the lines that Docker prints.
+        """Remove a name (tag) from an image, and delete the image if it has no other name. Returns the lines that
+        `docker rmi` prints.
 
-        Raises Conflict while a task on this node uses the image, but `force` still removes the name. With `parents`,
-        unnamed parent images without other children are removed too."""
+        If a task on this node uses the image, it cannot be deleted: this raises Conflict or, with `force`, removes only
+        the name. With `parents`, unnamed parent images without other children are deleted too.
+        """
         image = self._library.get(reference)
         names = _matching_names(image, reference)
         if force and not names and "@" in reference:  # other repositories' names stay
@@ -60,8 +63,11 @@ class Cleaner:
         ]
 
     async def _delete(self, image: StoredImage, *, parents: bool) -> Sequence[str]:
-        """Delete an image and return the ids of all deleted images. buildah keeps a parent only if it has a name, so
-        without `parents` it gets a temporary one."""
+        """Delete an image and return the ids of all deleted images.
+
+        buildah also deletes the image's parent unless the parent has a name. So if `parents` is false, an unnamed
+        parent is given a temporary name to protect it.
+        """
         ancestors = self._library.store.ancestors(image)
         spare = "" if parents or not ancestors or ancestors[0].names else f"localhost/spared:{image.id}"
         if spare:
@@ -84,12 +90,16 @@ class Cleaner:
         without: Sequence[str] = (),
         steps: bool = False,
     ) -> tuple[Sequence[str], int]:
-        """Remove unnamed images (with `all_images`, all) and build cache older than an hour. Returns the removed ids
-        and the bytes freed.
+        """Remove unused images and build cache. Returns the removed ids and the bytes freed.
 
-        Images that a task on this node uses or that `keep` names (by reference or id) stay. Only images that were
-        created `before` that Unix time, have all `labels` (`key` or `key=value`) and have none of `without` are
-        removed. With `steps`, only build cache is removed. The node's copies of build contexts count as build cache."""
+        By default this removes unnamed images, and build cache older than an hour. `all_images` extends it to named
+        images and all build cache; `steps` restricts it to build cache. The node's copies of build contexts count as
+        build cache.
+
+        An image is kept if a task on this node uses it or `keep` lists it (by reference or id). The other arguments are
+        filters that an image must pass to be removed: it was created before the Unix time `before`, and it has all the
+        labels in `labels` (`key` or `key=value`) and none of those in `without`.
+        """
         size = self._library.disk_use()
         used = await self._needed(keep)
         old = self._library.clock.now() - _MIN_AGE
@@ -162,8 +172,11 @@ class Cleaner:
         return found.used / (found.used + found.free)
 
     async def _try_remove(self, image: StoredImage) -> bool:
-        """Remove an image by its names. --force is never used, because it would also remove the container that holds
-        its mount."""
+        """Try to delete an image by removing all its names, and return whether that succeeded.
+
+        `buildah rmi --force` is never used, because it would also remove the buildah working container that keeps the
+        image mounted for tasks.
+        """
         try:
             await self._library.buildah.run("rmi", *(image.names or (image.id,)))
         except Invalid:

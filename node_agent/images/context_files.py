@@ -25,8 +25,9 @@ class ContextFiles:
         return "/".join(path.relative_to(self.root).parts) if path.is_relative_to(self.root) else None
 
     async def digest(self, location: str, sources: Sequence[str]) -> str:
-        """Return a digest of the files that `sources` match in the context at `location`; "" if that context is outside
-        the root."""
+        """Return a digest of the files that match the paths or patterns `sources` in the build context whose directory
+        is `location`. Returns "" if that directory is not inside `root`.
+        """
         folder = self.folder_of(location)
         if folder is None:
             return ""

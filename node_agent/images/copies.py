@@ -88,7 +88,9 @@ def _archive(layer: Layer) -> Generator[bytes]:
 
 
 def _contents(path: str, size: int) -> Iterator[bytes]:
-    """Yield a file of known size. For small files, `open` and a read of CHUNK bytes would cost twice as much."""
+    """Yield the contents of a file of known size in chunks. This uses `os.read` with the exact size, because for small
+    files Python's `open` and a read of CHUNK bytes would take twice as long.
+    """
     descriptor = os.open(path, os.O_RDONLY)
     try:
         while size and (data := os.read(descriptor, min(size, CHUNK))):

@@ -22,11 +22,15 @@ from pyswarm.errors import PyswarmError, Unavailable
 
 T = TypeVar("T")
 Relay = Callable[[str, Sequence[str], str], AsyncGenerator[Piece]]
-"""Like `node_agent.images.pull.Fetch`, with the token for a direct connection, or "" to ask for none."""
+"""Requests an image through the managers, like `node_agent.images.pull.Fetch`. The third argument is the token with
+which the sending node can connect directly to this node, or "" to have the manager relay the data.
+"""
 
 _NAME = "an image"
 _HEADER = struct.Struct("!BI")
-"""The lengths of a piece's name and data. An empty name ends the transfer, which the receiver acknowledges."""
+"""The header of each chunk on a direct connection: the lengths of its file name and of its data. An empty name marks
+the end of the transfer, and the receiver acknowledges it.
+"""
 _MAX_CHUNK = 16 * CHUNK
 
 

@@ -43,8 +43,10 @@ class Listing:
         self._holders = holders
 
     async def list(self, *, all_images: bool = False, users: bool = True) -> Sequence[ImageSummary]:
-        """Return the images, newest first. `all_images` includes the build cache. If `users` is false, all are reported
-        as unused, which saves running buildah."""
+        """Return the images, newest first. With `all_images`, build cache images are included. If `users` is false, the
+        check for tasks that use each image is skipped, which saves a call to buildah, and every image is reported as
+        unused.
+        """
         used = set(await self._holders.used()) if users else set[str]()
         shown = [image for image in self._library.store.images() if all_images or not image.cache]
         layers = {image.id: self._library.store.layers([image]) for image in shown}

@@ -25,7 +25,9 @@ class Pin:
 
     digest: str
     warning: str = ""
-    """Set if the registry could not be asked, so that the digest is that of an earlier pull or push."""
+    """A warning for the user, set if the registry could not be queried. `digest` then comes from an earlier pull or
+    push.
+    """
 
 
 class Lookups:

@@ -1,7 +1,8 @@
 """Update the node's copy of a build context (its mirror) to match a client's file listing. Blocking.
 
-A listing comes from a client, so it is checked before anything changes: every path is below a listed directory, and so
-nothing is ever written through a symbolic link."""
+The listing is untrusted, so it is validated before anything changes: the parent of every path must be listed as a
+directory. This ensures that nothing is ever written through a symbolic link.
+"""
 
 # pathlib would take most of the time for a context of many small files.
 # ruff: noqa: PTH101, PTH102, PTH211
@@ -70,7 +71,9 @@ class MirrorUpdate:
         self._created = sorted(path for path in new if path in replaced or path not in old)
         self.wanted = [path for path in self._created if new[path].kind == "file"]
         self.as_listed = True
-        """Whether every file had its listed digest. A file may change on the client after it was listed."""
+        """Whether every received file had the digest given in the listing. A file may change on the client between
+        being listed and being sent.
+        """
         self._complete = 0
         self._file: BufferedWriter | None = None
         self._digest = hashlib.sha256()

@@ -66,8 +66,10 @@ class Mirrors:
     async def updated(
         self, name: str, send: Send, messages: AsyncIterator[bytes]
     ) -> AsyncGenerator[ContextFiles]:
-        """Bring a mirror up to date with a client's files, and keep it unchanged while the block runs. Builds of the
-        same files share it; a build of other files waits for them."""
+        """Update the node's copy of a build context (a mirror) to match a client's files, and keep it unchanged while
+        the block runs. Concurrent builds with identical files share the mirror; a build with different files waits
+        until they finish.
+        """
         if not _NAME.fullmatch(name):
             raise Invalid(f"mirror: {name!r} is not 32 hexadecimal digits")
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)

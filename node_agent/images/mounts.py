@@ -28,9 +28,11 @@ class Holders:
         self._mounted: dict[str, Path] = {}
         self._mounting = SingleFlight[str, Path]()
         self._releasing = asyncio.Lock()
-        """Held by one release at a time, because buildah fails to remove a container that is already gone."""
+        """Makes calls of `release` run one at a time, because buildah fails when asked to remove a working container
+        that is already gone.
+        """
         self._kept: dict[object, set[str]] = {}
-        """For each release in progress, the ids of the images that it must keep."""
+        """For each call of `release` in progress, the ids of the images that it must leave mounted."""
         self.released: dict[str, float] = {}
         """When each image was last used by a task, since this agent started."""
 

@@ -1,7 +1,9 @@
 """Assigns names (tags) to images. A name belongs to one image, so assigning it removes it from any other.
 
-An image built in the cluster is stored as `localhost/app:1` and one from Docker Hub as `docker.io/library/app:1`, which
-records whether a registry has it. Users know both as `app:1`, so a store has only one of the two."""
+The stored form of a name shows where the image came from: `localhost/app:1` if it was built in the cluster, and
+`docker.io/library/app:1` if it came from Docker Hub. Users see both as `app:1`, so a store holds only one of the two
+forms at a time.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ class Names:
         self._store = store
         self._clock = clock
         self._file = file
-        """Records when a user assigned each name. Among several nodes, the latest assignment wins."""
+        """The file that records when a user assigned each name. If nodes have different images under one name, the most
+        recent assignment wins.
+        """
 
     async def give(self, image_id: str, name: str) -> None:
         """Give an image a name on a user's request. Any other image loses that name."""
@@ -52,8 +56,11 @@ class Names:
                 await self._buildah.run("rmi", other)
 
     async def take_away(self, names: Sequence[str]) -> None:
-        """Remove an image's last names but keep the image. buildah would delete it with them, so they move to an empty
-        image first."""
+        """Remove all the remaining names of an image, but keep the image.
+
+        buildah deletes an image when its last name is removed. So the names are first moved to a new, empty image, and
+        removed from that one.
+        """
         container = (await self._buildah.run("from", "scratch")).strip()
         empty = (await self._buildah.run("commit", "--quiet", "--rm", container)).split()[-1]
         await self._buildah.run("tag", empty, *names)
@@ -91,7 +98,11 @@ def familiar_names(image: StoredImage) -> tuple[str, ...]:
 
 def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, bytes] | None = None) -> bool:
     """Return whether the reference refers to an image that was built in the cluster, as opposed to pulled from a
-    registry. For a reference with a digest, the image's `manifests` decide, if they are given."""
+    registry.
+
+    If the reference has a digest and the image's `manifests` are given, the answer comes from the manifest with that
+    digest. Otherwise it comes from the image's stored names.
+    """
     if wanted.digest and manifests is not None:
         return wanted.digest in manifests and not is_from_registry(manifests[wanted.digest])
     name = wanted.made_name

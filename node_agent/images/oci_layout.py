@@ -21,8 +21,11 @@ Json = Mapping[str, Any]
 
 
 def merge(archives: Mapping[Path, Sequence[Json]], target: Path, extra: Mapping[str, Json]) -> None:
-    """Write the images of buildah's archives, given with the entries of their manifest.json, to `target`. Shared layers
-    are stored once. `extra` holds further JSON files by name."""
+    """Merge image archives written by buildah into the archive `target`, storing shared layers once.
+
+    `archives` maps the path of each archive to the entries of its manifest.json. `extra` holds additional JSON files to
+    include, by name.
+    """
     with tarfile.open(target, "w") as out:
         layout = _Layout(out)
         for path, images in archives.items():

@@ -1,7 +1,9 @@
 """The digests that the node's images have in registries, which Docker shows as RepoDigests.
 
-An image may have a different manifest in the store and in each registry, because its layers are compressed again on
-every push. Tools that check for newer images compare the digest in the registry that a name points to."""
+An image's manifest, and so its digest, may differ between the local store and each registry, because its layers are
+compressed again on every push. The registry's digest is recorded because tools that check for image updates compare it
+with the digest that the tag has in that registry now.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ from pyswarm.images.references import Reference, familiar, parse
 
 
 class Origins:
-    """A file next to the store that maps an image id and a repository to the digest there."""
+    """Records the digest that each image has in each registry repository, in a file next to the image store."""
 
     def __init__(self, file: Path, store: ImageStore) -> None:
         self._file = file
@@ -24,8 +26,11 @@ class Origins:
         self._known = ParsedFile(file, _read)
 
     def digests(self, image: StoredImage) -> Mapping[str, str]:
-        """Return the image's digest by repository: for the repositories of its tags or, if it has no tags, those that
-        it came from. The store's own digest is used where none is recorded."""
+        """Return the image's digest in each of its repositories.
+
+        These are the repositories of its tags or, for an untagged image, those recorded for it by pulls and pushes. If
+        no digest is recorded for a repository, the image's digest in the local store is used.
+        """
         known = self._known.get().get(image.id, {})
         repositories = dict.fromkeys([parse(familiar(name)).repository for name in image.names] or known)
         return {each: digest for each in repositories if (digest := known.get(each, image.digest))}

@@ -35,9 +35,12 @@ def known_platforms(described: Iterable[Mapping[str, Any]]) -> Sequence[Mapping[
 
 
 def node_platforms(platforms: Iterable[Mapping[str, str]], *, index: bool) -> Sequence[str]:
-    """Return the platforms of the nodes that can run an image, as `os/architecture`. An empty result means any.
+    """Return the node platforms (`os/architecture`) that can run an image built for `platforms`. An empty result means
+    that any node can.
 
-    A 64-bit node can run a 32-bit image of the same family, but never selects one from a multi-platform `index`."""
+    A 64-bit node can run a 32-bit image of the same processor family, so its platform is included. This does not apply
+    if the image is a multi-platform index (`index`), because a 64-bit node never selects a 32-bit image from an index.
+    """
     found: set[str] = set()
     for each in platforms:
         architecture = normal_architecture(each.get("architecture", ""))

@@ -119,8 +119,9 @@ class Buildah:
     ) -> str:
         """Run buildah and return its standard output. Raises Invalid with buildah's reason. Cancelling kills buildah.
 
-        Standard error goes to `error_output`, or else to `progress`. With `bars` it includes the number of bytes
-        copied."""
+        Lines of standard error go to `error_output`, or to `progress` if that is not given. With `bars`, they include
+        buildah's progress bars, which show the number of bytes copied.
+        """
         environment = environment or self.prepare()
         with closing(_Terminal()) if bars else nullcontext() as terminal:
             async with spawn(
@@ -214,7 +215,9 @@ def _only_changes(progress: Progress) -> Progress:
 
 
 async def _lines(stream: asyncio.StreamReader, progress: Progress | None) -> Sequence[str]:
-    """Read a stream's lines. Each goes to `progress` as it arrives, except for the error that `run` raises."""
+    """Read and return a stream's lines, passing each to `progress` as it arrives. buildah's error line is not passed
+    on, because `run` raises it as an exception.
+    """
     lines: list[str] = []
     rest = b""
     while chunk := await stream.read(65536):

@@ -28,9 +28,13 @@ from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _MAX_LISTED_LAYERS = 2_000
-"""How many of this node's layers a request for an image lists, so that the sender can leave them out."""
+"""The maximum number of locally present layers to list when requesting an image from another node. The sender skips the
+listed layers.
+"""
 _MAX_FAILURES, _PAUSE = 15, 1.0
-"""A transfer fails after this many consecutive attempts without progress. The pause between them is in seconds."""
+"""A transfer from another node fails after _MAX_FAILURES consecutive attempts without progress. The attempts are _PAUSE
+seconds apart.
+"""
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
 """The policies under which an image in the store is not pulled again."""
@@ -49,8 +53,9 @@ class Pulled:
 
 
 Fetch = Callable[[str, Sequence[str]], AsyncGenerator[Piece]]
-"""Asks the managers for a copy of an image, given a reference with a digest and the digests of the layers to leave out.
-Raises NotFound if no node has it."""
+"""Asks the managers for an image from another node. The arguments are the image's reference, which includes a digest,
+and the digests of the layers that need not be sent. Raises NotFound if no node has the image.
+"""
 
 
 class Pulls:
@@ -201,8 +206,9 @@ class Pulls:
         self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     def _check_layers(self, image_id: str, reference: str) -> None:
-        """Raise Invalid unless an imported image has the layers that its configuration lists. buildah checks them only
-        against the sender's manifest."""
+        """Raise Invalid unless an image received from another node has the layers that its configuration lists. buildah
+        does not check this: it compares the layers only with the manifest that the sender generated.
+        """
         store, image = self._library.store, self._library.get(image_id)
         listed = (store.raw_config(image).get("rootfs") or {}).get("diff_ids") or []
         if [layer.digest for layer in store.layers_of(image)] != listed:

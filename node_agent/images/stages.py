@@ -41,8 +41,9 @@ class StageBuilder:
         build: Build,
         progress: Progress,
     ) -> None:
-        """`files` is None for a context that may change during the build. Each COPY is then left to buildah's own
-        cache."""
+        """Create the builder. `files` is None if the build context may change during the build. Its files then cannot
+        be hashed for cache keys, so the caching of COPY steps is left to buildah.
+        """
         self._library = library
         self._cache = cache
         # A translation includes the labels and the target, and its base images have been pulled.
@@ -60,7 +61,9 @@ class StageBuilder:
         return image_id
 
     async def image_of(self, translation: Translation, name: str) -> str:
-        """Return the image of a stage, which is built once. An image's id or `scratch` is returned as it is."""
+        """Return the image id of the stage `name`, building the stage if it has not been built yet. If `name` is an
+        image id or `scratch`, return it unchanged.
+        """
         if name.startswith(STAGE) and name not in self._built:
             self._built[name] = await self._stage(translation, int(name.removeprefix(STAGE)), final=False)
         return self._built.get(name, name)
@@ -93,8 +96,9 @@ class StageBuilder:
             return image_id
 
     async def _inputs(self, translation: Translation, steps: Sequence[Step], reads: resume.Reads) -> str:
-        """Return the inputs of the last of `steps`, other than its parent image, as text for its cache key; "" if
-        they cannot be determined."""
+        """Return the text that goes into the cache key of the last step in `steps`. It describes all of that step's
+        inputs except its parent image. Returns "" if they cannot be determined.
+        """
         request = self._request
         stages = [await self.image_of(translation, name) for name in reads.stages]
         location = request.additional_contexts[reads.context] if reads.context else request.context
@@ -105,8 +109,11 @@ class StageBuilder:
         return ascii((steps[-1].text, request.platforms, stages, files, arguments)) if known else ""
 
     def _cached(self, base: str, inputs: Sequence[str]) -> list[str]:
-        """Return the base image, followed by the cached image of each step up to the first cache miss. With
-        `cache_to` nothing counts as cached, because buildah can export only the steps that it sees."""
+        """Return the base image, followed by the cached image of each step up to the first cache miss.
+
+        If the request has `cache_to`, no step is treated as cached, because buildah can export to that cache only the
+        steps that it is given.
+        """
         images = [base]
         for each in () if self._request.no_cache or self._request.cache_to else inputs:
             if not each or not (image_id := self._cache.find(_key(images[-1], each))):
@@ -136,7 +143,9 @@ class StageBuilder:
 
     @asynccontextmanager
     async def _writable(self, request: BuildImage, *, needed: bool) -> AsyncGenerator[BuildImage]:
-        """Yield the request, with a copy of its contexts if steps could change files that the cache keys describe."""
+        """Yield the request to build with. If its steps may modify the build contexts (`needed`), the yielded request
+        points to a temporary copy of them, so that the original files still match the cache keys computed from them.
+        """
         files = self._files
         if not needed or files is None:
             yield request
@@ -157,11 +166,14 @@ class StageBuilder:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
     def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
-        """Add the images of one buildah run to the cache. It ran `ran` steps on the image `start` and produced
-        `result`; `inputs` belong to its last steps.
+        """Add the images from one run of buildah to the build cache.
+
+        buildah ran `ran` steps, starting from the image `start` and ending with the image `result`. `inputs` has the
+        cache key text of each of the last `len(inputs)` steps.
 
         The images are read from the store and not from buildah's output, into which a step can print anything. Each
-        step should have added one image and one history entry; otherwise nothing is recorded."""
+        step should have added one image and one history entry; otherwise nothing is recorded.
+        """
         store = self._library.store
         image = self._library.get(result)
         chain = [image, *store.ancestors(image)][: len(inputs)][::-1]

@@ -26,7 +26,9 @@ _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """The largest manifest or index in bytes, as in registries."""
 VARIANT = "localhost/pyswarm-variant:"
-"""The name prefix of image variants (see `node_agent.images.stripping`). These names are hidden from users."""
+"""The name prefix of image variants: copies of an image without its ONBUILD triggers or volumes (see
+`node_agent.images.stripping`). These names are hidden from users.
+"""
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 
@@ -89,8 +91,12 @@ class ImageStore:
     """Read access to the image store in one root directory. Each file is parsed again only when it has changed."""
 
     def __init__(self, root: Path, kept: Path) -> None:
-        """`kept` is a directory of additional manifests, so that images are also found by those digests (see
-        `node_agent.images.transfer`). Each file is named after the image's id and its own digest."""
+        """Open the store in `root`.
+
+        `kept` is a directory of additional manifests, such as those received from other nodes (see
+        `node_agent.images.transfer`). An image can also be found by the digests of these manifests. Each file name
+        there consists of the image's id and the manifest's digest.
+        """
         self._kept = kept
         self._root = root
         self._images_file = root / "overlay-images" / "images.json"
@@ -314,7 +320,9 @@ def _load_list(path: Path) -> Sequence[Mapping[str, Any]]:
 
 
 def _file_name(key: str) -> str:
-    """Return the file name that containers-storage gives to a big-data item."""
+    """Return the name of the file in which containers-storage keeps an image's manifest or configuration (a "big data"
+    item) with this key.
+    """
     return key if _PLAIN_NAME.match(key) else "=" + base64.b64encode(key.encode()).decode()
 
 

@@ -1,15 +1,20 @@
 """The format of an image transfer between nodes: the image's manifests, then its files in buildah's `dir:` layout.
 
-A node requests an image by the digest of its manifest or index. The store keeps layers unpacked, so an image that it
-exports has a different manifest and digest than in the registry. The original manifests are therefore sent too, and
-the receiver verifies this chain: one manifest has the requested digest; it names the image's configuration (an index
-does so through one of its manifests); the configuration's digest is the image's id; the configuration lists the digest
-of every uncompressed layer; and those are the digests that buildah computed on import. The receiver keeps the
-manifests, so that it finds the image by the requested digest and can send it to further nodes.
+A node requests an image by the digest of its manifest or index. The store keeps layers unpacked, so an exported image
+has a different manifest and digest than it had in the registry. To prove that it is the requested image, the sender
+also sends the original manifests, and the receiver verifies that:
+
+- one of these manifests has the requested digest;
+- that manifest names the image's configuration (an index does so through one of its manifests);
+- the digest of the configuration is the image's id;
+- the layer digests listed in the configuration are those that buildah computed on import.
+
+The receiver keeps the manifests, so that it finds the image by the requested digest and can send it to further nodes.
 
 The receiver lists the layers that it already has, and the sender leaves them out. A node older than 0.3.0 sends all
 layers. After an interrupted transfer, the receiver also lists its partial layers, as `DIGEST@SIZE`. To resume such a
-layer, the sender names its first piece `HEX@SIZE`; any other first piece starts the file from the beginning.
+layer at byte SIZE, the sender labels the layer's first chunk `HEX@SIZE`, where HEX is the digest without `sha256:`.
+Without `@SIZE`, the receiver writes the file from the beginning.
 """
 
 from __future__ import annotations
@@ -25,12 +30,14 @@ from node_agent.images.store import MANIFEST_LIMIT, Layer
 from pyswarm.errors import Invalid
 
 Piece = tuple[str, bytes]
-"""A file's name and its next bytes."""
+"""One chunk of an image transfer: the name of a file, and the next bytes of that file."""
 
 CHUNK = 256 * 1024
 """Bytes per piece."""
 PROOF = "proof-"
-"""The prefix of the names of the original manifests."""
+"""The prefix of the file names under which an image's original manifests are sent. They prove that the image has the
+requested digest.
+"""
 _DOCKER = "application/vnd.docker."
 MAX_FILES = 1_000
 _FILE = re.compile(r"[0-9a-f]{64}(?:@([0-9]{1,15}))?|manifest\.json|version|proof-[0-9]{1,3}")

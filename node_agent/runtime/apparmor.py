@@ -1,7 +1,8 @@
 """The default AppArmor profile for containers, equivalent to Docker's `docker-default`.
 
-Decisions are made from a `HostSupport` value; only `read` and `load` touch the machine. References: apparmor.d(5),
-apparmor_parser(8), github.com/moby/profiles."""
+Only `read` and `load` access the machine; the other functions work from the `HostSupport` value that `read` returns.
+References: apparmor.d(5), apparmor_parser(8), github.com/moby/profiles.
+"""
 
 from __future__ import annotations
 

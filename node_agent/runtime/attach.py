@@ -67,8 +67,8 @@ class Attachment:
     ) -> None:
         """Create the attachment. `code` waits for the container to exit and returns its exit code.
 
-        With `holds_input`, the client only reads, and the process's input must stay open when the client
-        disconnects.
+        `holds_input` is set for a client that only reads output, and whose disconnect must not close the process's
+        standard input.
         """
         self._stream = stream
         self._bundle = bundle
@@ -78,9 +78,11 @@ class Attachment:
         self._detached = asyncio.Event()
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
-        """Yield the container's output as it arrives, then its exit code (0 immediately if the client
-        detaches). Closing the generator leaves the process running; if `stays_open` is true, the caller must then
-        run `idle`.
+        """Yield the container's output as it arrives, then its exit code. If the client detaches, exit code 0 is
+        yielded immediately.
+
+        Closing the generator leaves the process running. If `stays_open` is true, the caller must call `idle` after
+        closing it.
         """
         try:
             async with run_concurrently(self._feed(source), self._detached.wait()) as (_, detaching):

@@ -24,8 +24,11 @@ UNLIMITED = 1 << 62
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CgroupLayout:
-    """A machine's cgroup hierarchies. `v1` maps a controller (or `name=systemd`) to its mount point. `unified` is the
-    mount point of cgroup2, or "" if there is none. The flags record which optional files exist."""
+    """A machine's cgroup hierarchies.
+
+    `v1` maps a controller (or `name=systemd`) to its mount point. `unified` is the mount point of cgroup2, or "" if
+    there is none. The boolean fields record which optional cgroup features the kernel has.
+    """
 
     version: Version = "v2"
     v1: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -37,7 +40,9 @@ class CgroupLayout:
     namespaces: bool = True
 
     def directories(self, path: str) -> list[str]:
-        """Return the directories of the cgroup `path` (absolute inside its hierarchy), one per hierarchy."""
+        """Return the directories of a cgroup, one per hierarchy. `path` is the cgroup's path from the root of a
+        hierarchy.
+        """
         roots = dict.fromkeys(self.v1.values())
         if self.unified:
             roots[self.unified] = None
@@ -114,7 +119,9 @@ def systemd_runs() -> bool:
 
 
 def container_path(parent: str, task_id: str, *, systemd: bool) -> str:
-    """Return a task's cgroup path below `parent`, absolute inside each hierarchy."""
+    """Return the path of a task's cgroup below the cgroup `parent`. The path starts at the root of a cgroup hierarchy,
+    and is the same in all of them.
+    """
     if not systemd:
         return f"/{parent.strip('/')}/{task_id}".replace("//", "/")
     return f"{_expand(slice_name(parent))}/pyswarm-{task_id}.scope"
@@ -274,8 +281,9 @@ def remove(layout: CgroupLayout, path: str) -> bool:
 
 
 def stop_slice(layout: CgroupLayout, name: str) -> bool:
-    """Stop a systemd slice, which removes its cgroups. Returns False if a process is still in it. Empty scopes are
-    ignored, because systemd removes them with a delay."""
+    """Stop a systemd slice, which removes its cgroups. Returns False if a process is still in it. Empty scopes in the
+    slice do not prevent the stop; they may remain for a while, because systemd removes them with a delay.
+    """
     path = _expand(name)
     members = (Path(top).glob("**/cgroup.procs") for top in layout.directories(path))
     if any(processes.read_text() for processes in chain.from_iterable(members)):

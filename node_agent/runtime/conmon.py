@@ -21,7 +21,7 @@ from pyswarm.errors import Fatal, Invalid, Unavailable
 from pyswarm.host.deadline import IdleDeadline, any_busy
 
 CREATE_TIMEOUT = 120.0
-"""Seconds that conmon and the runtime may be idle without having created the container."""
+"""Creating a container times out after conmon and the OCI runtime have been idle for this many seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -39,7 +39,8 @@ def connected(rows: Iterable[str]) -> bool:
 def bound(rows: Iterable[str]) -> bool:
     """Return whether the socket table shows a UDP server.
 
-    With UDP there is no way to know whether a client is waiting.
+    With UDP there is no way to know whether a client is waiting for a response, so any UDP server is assumed to have
+    one.
     """
     return any(
         not _internal(local) and not int(_port(other), 16) for _, local, other, *_ in map(str.split, rows)

@@ -91,8 +91,11 @@ _S390 = ["s390", "s390x"]
 
 
 def profile(*, x32: bool = True) -> Json:
-    """Return the profile in Docker's format (see `seccomp.convert`). Without `x32`, a system call of that ABI kills the
-    caller, and the profile compiles in two thirds of the time."""
+    """Return the default seccomp profile in Docker's format (see `seccomp.convert`).
+
+    If `x32` is false, the profile leaves out the x32 ABI. It then compiles in two thirds of the time, and a process
+    that makes an x32 system call is killed.
+    """
     return {
         "defaultAction": "SCMP_ACT_ERRNO",
         "defaultErrnoRet": 1,
@@ -128,8 +131,9 @@ def _rules() -> Iterator[Json]:
 
 def _patterns(numbers: frozenset[int]) -> Iterator[tuple[int, int]]:
     """Yield a few (mask, value) pairs that together match exactly these numbers, which are C ints below 64.
-    The runtime compiles the profile for every start, exec and health check, and one rule per address family
-    would make libseccomp 50% slower.
+
+    This lets a few seccomp rules cover all allowed socket address families. One rule per family would make libseccomp
+    50% slower, and the runtime compiles the profile for every start, exec and health check.
     """
     matched: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
     for free, number in product(range(64), repeat=2):

@@ -186,8 +186,11 @@ class Exec:
     # ------------------------------------------------------------------------------------ the consumer's side
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
-        """Yield output as it arrives, then the exit code. Closing the generator or cancelling its reader kills the
-        command, unless it was detached; then the caller must run `finish`."""
+        """Yield the command's output as it arrives, then its exit code.
+
+        Closing the generator, or cancelling the task that reads it, kills the command. A detached command keeps running
+        instead, and the caller must call `finish` for it.
+        """
         try:
             async with run_concurrently(self._feed(source)):
                 while not self._detached:
@@ -324,7 +327,9 @@ class Exec:
         self._ended = True
 
     def _leaders(self) -> list[int]:
-        """Return the process that the runtime started, from its pid file or, before that exists, as its child."""
+        """Return the pid of the command's first process, as a list that is empty if there is none yet. It is read from
+        the runtime's pid file and, because that file may not exist yet, also from the runtime's child processes.
+        """
         found = children(self._process.pid)
         with suppress(OSError, ValueError):
             found.append(int(self._command.pidfile.read_text()))
@@ -358,9 +363,12 @@ def children(pid: int) -> list[int]:
 
 
 def kill_session(leader: int, processes: Processes, runtime: int = 0) -> None:
-    """Send SIGKILL to a command's first process and the rest of its session in the container, repeating until no new
-    process appears. Orphaned children keep their session, so they are found too. `runtime` is the runtime's pid, which
-    is the session leader if the runtime (crun) creates no new session."""
+    """Send SIGKILL to a command's first process (`leader`) and to all other processes of its session in the container,
+    repeating until no new process appears.
+
+    Orphaned children keep their session, so they are found too. `runtime` is the pid of the OCI runtime. Its session is
+    included because crun does not create a new session for the command.
+    """
     sessions = {leader, _session(leader), runtime} - {0}
     seen: set[int] = set()
     while True:

@@ -87,7 +87,9 @@ def installed(name: str) -> str | None:
 
 
 def devices(paths: Sequence[str]) -> Mapping[str, Sequence[DeviceNode]]:
-    """Return the devices at each path: the device itself, all devices below a directory, or none."""
+    """Return the device nodes found at each path: one if the path is a device, all devices below it if it is a
+    directory, and otherwise none.
+    """
     return {path: _devices_at(path) for path in paths}
 
 

@@ -17,8 +17,9 @@ def oom_killed(cgroup: str, pid: int = 0) -> bool:
 
 
 def mentions_oom_kill(records: Iterable[bytes], cgroup: str, pid: int) -> bool:
-    """Return whether a record reports the kill. The line that names the cgroup is rate limited, so the line that names
-    the process also counts."""
+    """Return whether a kernel log record reports an OOM kill in the cgroup or of the process `pid`. Both are checked
+    because the kernel rate-limits the line that names the cgroup.
+    """
     pattern = rb"oom-kill:.*,task_memcg=%s[,/]|ut of memory.*: Killed process %d "
     search = re.compile(pattern % (re.escape(os.fsencode(cgroup)), pid)).search
     return any(map(search, records))

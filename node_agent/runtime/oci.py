@@ -76,9 +76,9 @@ class Conmon:
         parallel: int = 0,
         clock: Clock | None = None,
     ) -> None:
-        """Create the runtime. `runtimes` maps additional runtime names to programs, besides those in PATH.
-        `parallel` is how many containers are created at once (0 for twice the number of CPUs). Raises
-        MissingProgram if the runtime or conmon is not installed.
+        """Create the runtime. `runtimes` maps the names of extra OCI runtimes to their programs; the known runtimes in
+        PATH are available anyway. `parallel` is how many containers are created at once (0 for twice the number of
+        CPUs). Raises MissingProgram if the runtime or conmon is not installed.
         """
         self._paths = paths
         self._clock = clock or SystemClock()

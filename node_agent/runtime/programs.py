@@ -21,8 +21,8 @@ class OciRuntimes:
     """runc and compatible runtimes, sharing one state directory."""
 
     def __init__(self, root: Path, default: str, named: Mapping[str, str], *, systemd: bool) -> None:
-        """Find the runtimes. `named` maps additional runtime names to programs, besides those in PATH. Raises
-        MissingProgram if the default runtime is not installed.
+        """Find the runtimes. `named` maps the names of extra OCI runtimes to their programs; the known runtimes in PATH
+        are available anyway. Raises MissingProgram if the default runtime is not installed.
         """
         self.root = root
         self.environment = {

@@ -1,7 +1,9 @@
 """Writable layers: each container's changes on top of its image, stored in `tasks/<id>/upper`.
 
-A service task has its own layer, which is deleted with the task. A standalone container's layer is named after the
-container's id. Its successive tasks, and file copies between them, share one mount."""
+A service task has its own layer, which is deleted with the task. A standalone container (as from `docker run`) gets a
+new task each time it starts, so its layer is named after the container's id instead. All of that container's tasks, and
+any `docker cp` while it is stopped, use the same layer and mount point.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +26,8 @@ DOCKERENV = "/.dockerenv"
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
 _UNUSED = "unused"
-"""Marker file that exists until a task has run in the writable layer. Until then, no task is responsible for
-deleting the layer.
+"""Marker file in a standalone container's layer that exists until a task has run in the layer. Layers are normally
+deleted with their tasks, so a marked layer needs separate cleanup.
 """
 _OWNER = "layer"
 """File in a task's directory that names the standalone container whose writable layer the task uses. A

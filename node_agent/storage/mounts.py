@@ -1,7 +1,8 @@
-"""mount(2), umount2(2) and openat2(2) through ctypes, and a check of the tmpfs that holds secrets.
+"""Wraps mount(2), umount2(2) and openat2(2) with ctypes, and checks the tmpfs that holds secrets.
 
-No subprocess is used: the system call takes well under a millisecond, the `mount` command about ten. Like those of
-`os`, all functions raise OSError with the path in it."""
+No subprocess is used: the system call takes well under a millisecond, the `mount` command about ten milliseconds. As in
+the `os` module, the functions raise an OSError that includes the path.
+"""
 
 from __future__ import annotations
 

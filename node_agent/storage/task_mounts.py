@@ -62,8 +62,8 @@ class _MountPlan:
 
     @property
     def owner(self) -> str:
-        """The id that is recorded as the user of the volumes and the owner of the anonymous ones: the
-        standalone container's id if there is one, otherwise the task's.
+        """The id under which the task is recorded as using its volumes and owning its anonymous volumes. This is the
+        standalone container's id if the task runs one, otherwise the task's own id.
         """
         return self.task.layer or self.task.id
 
@@ -226,11 +226,11 @@ class TaskMounts:
         return BindMount(source=str(data), target=target, options=options)
 
     def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
-        """Return the volume to create for a mount, and whether its options replace those of an existing
-        volume on this node.
+        """Return the volume to create for a mount, and whether its driver options should overwrite those of a volume of
+        that name that already exists on this node.
 
-        The options of a volume that the managers know always replace the local ones. For other volumes the
-        mount's options do, so that every node mounts the same thing.
+        If the managers have a spec for the volume, its options always overwrite the local ones. Otherwise the mount's
+        driver options overwrite them, if it has any. This way every node mounts the same storage.
         """
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver

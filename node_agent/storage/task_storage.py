@@ -28,7 +28,7 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 
 _MIN_STRAY_AGE = 3600.0
-"""Minimum age, in seconds, for deleting the files of a removed container that was never started."""
+"""How old, in seconds, the files of a removed container that was never started must be before they are deleted."""
 
 
 class Storage:
@@ -121,8 +121,9 @@ class Storage:
         return self._layers.sizes()
 
     async def forget_unused(self, containers: Collection[str]) -> None:
-        """Delete the files of the given containers that were never started. The others are cleaned up with their
-        tasks."""
+        """Delete the files of those containers in `containers` that were never started. The files of a container that
+        was started are cleaned up with its tasks instead.
+        """
         for owner in set(self._layers.unused()) & set(containers):
             await self.forget(owner)
 

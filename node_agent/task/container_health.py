@@ -50,11 +50,11 @@ class ContainerHealth:
         *,
         forever: bool = False,
     ) -> Reason:
-        """Run the container's health checks until it is unhealthy, and return the reason. With `forever`,
-        keep checking even then.
+        """Run the container's health checks until it is unhealthy, and return the reason. With `forever`, never return,
+        and keep checking an unhealthy container too.
 
-        Checks are suspended while the event `unpaused` is not set, which means that the container is paused.
-        `show` is called with each result.
+        Checks are suspended while the container is paused, that is, while the event `unpaused` is not set. `show` is
+        called with each result.
         """
         health = self._resumed_health(status)
         while forever or health.state != "unhealthy":
@@ -78,7 +78,9 @@ class ContainerHealth:
         return lifecycle.unhealthy_error(health)
 
     def _resumed_health(self, status: TaskStatus) -> Health:
-        """Return the health state to resume from. It uses monotonic time, so a clock change cannot delay a probe."""
+        """Return the health state to start checking from, rebuilt from the task's status. Its times are monotonic, so a
+        change of the system clock cannot delay a probe.
+        """
         now = self._clock.monotonic()
         age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0
         return replace(

@@ -17,7 +17,9 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 Container = Literal["absent", "present", "started", "ended"]
-"""`present`: created, but not known to have started. `started`: running. `ended`: exited, but not yet deleted."""
+"""The state of a task's container. "absent": there is none. "present": created, but not known to have started.
+"started": running. "ended": exited, but not yet deleted.
+"""
 
 
 CREATE_AHEAD = 30.0
@@ -57,7 +59,9 @@ class StopOverrides:
 
 
 def stopping(desired: TaskState) -> bool:
-    """Return whether the managers want the task to stop. A job's desired state, COMPLETE, does not count."""
+    """Return whether the managers want the task to stop. This is false for the desired state COMPLETE, which tells a
+    job's task to run to completion.
+    """
     return desired >= TaskState.SHUTDOWN
 
 
@@ -65,7 +69,9 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
     """Return the next step for a task in this state.
 
     `prepared` is whether this agent process has set up the task's root, mounts and network. It is False after an agent
-    restart, so a task that had not started is prepared again (every interface call is idempotent)."""
+    restart, so a task that had not started is prepared again. That is safe, because every preparation step is
+    idempotent.
+    """
     if terminal(observed):
         return Step.CLEAN
     if stopping(desired):
@@ -86,9 +92,9 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
 def starts_soon(task: Task, now: float) -> bool:
     """Return whether the container of a task that is waiting to start should be created in advance.
 
-    That is the case while the task waits for its predecessor to stop or for its restart delay, but not while
-    it waits for other services, which may take indefinitely. Tasks with per-replica volumes are excluded,
-    because the predecessor still uses the volumes.
+    It should while the task waits for the task that it replaces to stop, or for its restart delay. It should not while
+    the task waits for other services, which may take indefinitely, or if the task has per-replica volumes, which the
+    old task is still using.
     """
     return not task.waiting_for and not task.slot_volumes and task.not_before - now < CREATE_AHEAD
 
@@ -223,8 +229,9 @@ def next_probe(policy: HealthPolicy, health: Health) -> float:
     """Return the time at which the next probe is due.
 
     As in Docker, probes run every `interval`, and during the start period every `start_interval` until one succeeds.
-    Unlike Docker, extra probes run before the first regular one. Their failures are ignored; they keep a service that
-    is healthy immediately from waiting 30 s for traffic."""
+    Unlike in Docker, extra probes run before the first regular one, so that a container that is healthy immediately
+    does not wait 30 s for traffic. Failures of these extra probes are ignored.
+    """
     end = health.started_at + grace(policy)
     if health.state != "starting" or health.last_at >= end:
         return health.last_at + policy.interval

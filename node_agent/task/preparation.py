@@ -66,8 +66,10 @@ class Preparation:
         return all(known[attachment.network_id].network.spec.name == "bridge" for attachment in task.networks)
 
     def pinned_to_layer_image(self, task: Task) -> ContainerSpec:
-        """Return the container spec, pinned to the image under its writable layer if that exists. The image's tag may
-        have moved since the layer was created."""
+        """Return the task's container spec. If the task runs a standalone container that already has a writable layer,
+        the spec is pinned to the id of the image on which that layer was created, because the image's tag may have
+        moved since.
+        """
         spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
         known = self._context.storage.layer_image(task.layer) if is_standalone(task) else ""
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec

@@ -30,8 +30,10 @@ class ReadinessProbe:
 def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
     """Return the readiness probe for a service's task, or None if the task receives no traffic.
 
-    It waits for the published TCP ports. Without any, it waits for the image's exposed ports (`80/tcp`), but only
-    briefly, because background workers often run a server's image."""
+    The probe waits for the service's published TCP ports. If there are none, it waits for the image's exposed ports
+    (such as `80/tcp`), but only briefly: a background worker often uses the same image as a server, and never opens
+    those ports.
+    """
     if not task.networks or not task.service_id or task.job_iteration is not None:
         return None
     if published := frozenset(port.target_port for port in task.endpoint.ports if port.protocol == "tcp"):
@@ -42,8 +44,9 @@ def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
 
 
 async def opened(pid: int, readiness: ReadinessProbe) -> None:
-    """Wait until one of the ports is listening in the process's network namespace, or until the time is up. The server
-    may be configured to use a different port."""
+    """Wait until one of the probe's ports is listening in the process's network namespace, or until the probe times
+    out. A timeout is not an error, because the server may be configured to use a different port.
+    """
     pause = _FIRST_PAUSE
     with suppress(TimeoutError):
         async with asyncio.timeout(readiness.seconds):

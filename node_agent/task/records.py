@@ -33,12 +33,17 @@ class SavedTask:
     image_ids: tuple[str, ...] = ()
     """The id of the task's image, followed by those of images mounted as volumes."""
     untouched: bool = False
-    """Whether the previous agent did nothing with this task, so that its status dates from before the last boot."""
+    """Whether the previous agent saved no status for this task on the tmpfs. `status` then comes from the managers or
+    from the disk, and may date from before the last boot.
+    """
 
 
 def _read(path: Path, cls: type[_T]) -> _T | None:
-    """Read a record. Returns None if the file is missing or damaged; damage is only logged, because the managers have
-    the task's state anyway. Other read errors are raised, or the task would be mistaken for an unassigned one."""
+    """Read a record. Returns None if the file is missing or damaged.
+
+    Damage is only logged, because the managers have the task's state anyway. Other read errors are raised, because
+    returning None would make the task look as if it were not assigned to this node.
+    """
     try:
         data = path.read_bytes()
     except FileNotFoundError:

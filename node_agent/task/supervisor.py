@@ -51,8 +51,11 @@ class _Failed(PyswarmError):
 
 
 class Supervisor:
-    """Supervises one task on this node. Apart from pausing and preflight results, only `run` changes `status` and
-    `container`."""
+    """Supervises one task on this node.
+
+    Only the `run` method changes the attributes `status` and `container`, with two exceptions: pausing or unpausing the
+    container, and reporting a preflight result, also update `status`.
+    """
 
     def __init__(
         self,
@@ -81,7 +84,7 @@ class Supervisor:
         self.image_ids = image_ids
         """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
         self.runner: asyncio.Task[None] | None = None
-        """The asyncio task that is running, or last ran, `run`."""
+        """The asyncio task that executes the `run` method, or that last did so."""
         self.released = asyncio.Event()
         """Set when no other node sends traffic to the task any more."""
         self._paths, self._node = context.paths, context.node
@@ -93,7 +96,9 @@ class Supervisor:
         self._managers = context.managers
         self._run_watchers = context.run_watchers
         self._crashes = task.backoff
-        """Consecutive failures, for the backoff between restarts without managers."""
+        """The number of consecutive failures. It sets the backoff when this node restarts the container itself because
+        no manager is reachable.
+        """
         self._preparation = Preparation(context)
         self._lost = lost
         self._torn_down = clean
@@ -110,7 +115,7 @@ class Supervisor:
         self._current_step: asyncio.Future[None] | None = None
         """The current step, if a stop request may cancel it."""
         self.gone = asyncio.Event()
-        """Set when the container has exited, which also ends any network that it shared with other tasks."""
+        """Set when the container has exited. Tasks that share its network namespace have then lost their network."""
         self._restart_requested = asyncio.Event()
         """Set when a restart of the container's process is requested."""
         self._restarting: asyncio.Future[None] | None = None
@@ -223,8 +228,8 @@ class Supervisor:
     def _set(self, state: TaskState, **changes: Any) -> None:
         """Update, save and report the task's status. The state never goes backwards.
 
-        A terminal status is saved but not yet reported, and is saved before the container that holds the exit
-        code is removed. `_clean` reports it once the container, namespace and ports are gone.
+        A terminal status is only saved here, so that the exit code is on record before the container is removed.
+        `_clean` reports it to the managers later, once the container, namespace and ports are gone.
         """
         continues = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
         since = self.status.timestamp if continues else self._clock.now()
@@ -416,7 +421,9 @@ class Supervisor:
     async def restart(self, overrides: StopOverrides = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
 
-        Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
+        Raises Unavailable if the task was started before the agent last restarted, because the data needed to create
+        its container again is kept only in memory.
+        """
         if self._launch is None:
             raise Unavailable(
                 f"task {self.id} was started before the agent restarted, and cannot be restarted in place: "
@@ -599,7 +606,9 @@ class Supervisor:
         self._set(TaskState.SHUTDOWN, message="shutdown", **fields)
 
     async def _drain(self, waiter: asyncio.Future[Exit]) -> None:
-        """If other nodes may be sending traffic to the task, give them time to stop and the task time to respond."""
+        """Before a task is stopped, wait for other nodes to stop sending it traffic and for it to answer the requests
+        in progress, up to the drain delay. Returns immediately if no other node can be sending it traffic.
+        """
         tables = self._dependencies.tables
         proxied = tables.behind_proxy(self.task)
         reached = proxied or tables.reached_from(self.task, except_node=self._node.id)

@@ -28,14 +28,17 @@ from pyswarm.specs import KEEP
 from pyswarm.status.backups import choose_backup
 
 _SERIES = "pyswarm:series="
-"""Prefix of the restic tag that identifies a backup's series: the backups of one volume, as opposed to an
-earlier volume of the same name. No volume name contains a colon.
+"""Prefix of the restic tag that holds a backup's series. The series identifies the volume that was backed up, which
+distinguishes its backups from those of an earlier volume with the same name. The colon in the tag prevents confusion
+with a volume name, which never contains one.
 """
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _PROVISIONAL = "pyswarm:provisional"
-"""The restic tag of a backup that a restore of `latest` skips. Such a backup is of a newly created volume,
-and the backups of an earlier volume with that name may still need to be restored.
+"""The restic tag that makes a restore of `latest` skip a backup.
+
+It is put on the backups of a newly created volume when the repository also has backups of an earlier volume with the
+same name, because the user may still want to restore those.
 """
 _CONTENT = r"""
 cd "$1"
@@ -55,8 +58,8 @@ class BackupJob:
     data: Path
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     provisional: bool = False
-    """Whether a restore of `latest` should skip this backup, if an earlier volume of the same name has
-    backups in the repository.
+    """Whether to mark this backup so that a restore of `latest` skips it. The mark is set only if the repository has
+    backups of an earlier volume with the same name.
     """
 
 
@@ -192,7 +195,9 @@ class VolumeBackups:
             yield directories
 
     async def _prepare(self, repository: Repository, directory: Path) -> None:
-        """Create the repository, or remove the stale locks that a crashed node left in it."""
+        """Create the restic repository if it does not exist. Otherwise remove any stale locks that a crashed node left
+        in it.
+        """
         try:
             await self._run(repository, directory, "unlock")
         except Invalid as error:

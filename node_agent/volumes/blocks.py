@@ -4,12 +4,14 @@
     blocks.py apply TARGET RESERVE COMMAND...               apply records from stdin, then exec COMMAND
     blocks.py clone SOURCE NAMES TARGET                     reflink files into another tree
 
-The records precede the tar archive of a pass on the same stream; COMMAND is the tar that writes or reads the rest. For
-each large file the sender keeps a manifest: the hash of every block sent, zeros for holes. The receiver checks a
-patched file against a checksum of the whole file, so a wrong manifest or a damaged replica cannot go unnoticed.
+A volume transfer is one stream: first these records, which hold the changed blocks, then a tar archive of the other
+files. COMMAND is the tar command that writes or reads that archive. For each large file the sender keeps a manifest,
+which lists the hash of every block sent (zeros for holes). The receiver checks a patched file against a checksum of the
+whole file, so a wrong manifest or a damaged replica cannot go unnoticed.
 
 Containers can replace a directory with a symlink at any time, so no path below a volume is opened through a symlink.
-This file is run by its path and imports nothing from pyswarm, because it starts while containers are frozen."""
+This file is run by its path and imports nothing from pyswarm, to start quickly: containers may be paused while it runs.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,8 @@ from typing import Any, BinaryIO
 
 BLOCK = 4096
 FAILED, DIVERGED = 2, 3
-"""The program's exit codes. DIVERGED means that the receiver does not have the file that the changed blocks
-belong to.
+"""The program's exit codes. DIVERGED means that the receiver does not have the version of a file on which the changed
+blocks are based.
 """
 FICLONE = 0x40049409
 """The ioctl request that makes one file share another's blocks (a reflink). See ioctl_ficlone(2)."""
@@ -221,8 +223,11 @@ def _write(file: int, data: memoryview, offset: int) -> None:
 
 @cache
 def _hasher() -> Callable[[bytes | memoryview], bytes]:
-    """Return the block hash: GMAC with a fixed key, used as a 128-bit checksum. It is about ten times as fast as
-    SHA-256 on processors without SHA instructions, and without reflinks containers stay frozen while it runs."""
+    """Return the function that hashes a block: GMAC with a fixed key, used as a 128-bit checksum.
+
+    It is about ten times as fast as SHA-256 on processors without SHA instructions. Speed matters because, on a file
+    system without reflinks, containers stay paused while the blocks are hashed.
+    """
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
     return partial(AESGCM(b"pyswarm blocks 1").encrypt, bytes(12), b"")

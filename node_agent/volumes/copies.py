@@ -21,8 +21,8 @@ SIZE_AGE = 10.0
 """Seconds for which a measured size is cached."""
 WRITER = "writer.json"
 RECEIVED, COPIED = "received", "copied"
-"""Names of the files next to a volume's data that record its last complete transfer and its snapshot time.
-See `node_agent.volumes.moves`.
+"""Names of two files next to a volume's data. RECEIVED holds the number of the last transfer that arrived completely.
+COPIED holds the time of the snapshot, if the data is a replica. See `node_agent.volumes.moves`.
 """
 
 
@@ -54,7 +54,9 @@ class VolumeCopies:
         await self._background.end()
 
     def record_acquired(self, names: Collection[str], task: Task) -> None:
-        """Record that the task may now write to these volumes, so they no longer count as replicas."""
+        """Record that the task may now write to these volumes. This node's copies of them are then no longer treated as
+        replicas of another node's data.
+        """
         for mark in (self._root / volume / each for volume in names for each in (RECEIVED, COPIED)):
             mark.unlink(missing_ok=True)
         name = f"{task.service_name}.{task.slot or task.node_id}"

@@ -1,21 +1,23 @@
-"""Copies a volume's content to another node in passes, using `tar`, `find`, `sort` and `comm`.
+"""Copies a volume's content to another node in several transfers (passes), using `tar`, `find`, `sort` and `comm`.
 
 The first pass sends everything while the volume is in use; each later pass sends the changes since the previous one.
 The last pass runs when the volume is no longer in use, and then both ends compare their content.
 
-Changes are found by running `comm` on two lists of all files with their inodes and times. A file written during the
-previous pass may look unchanged (writing to an already dirty mapped page updates no timestamp), so every file whose
-inode changed since that pass started is sent again. The start time is taken from a marker file, because inode times
-come from the kernel's own clock.
+Each pass lists all files with their inodes and times, and finds the changes by comparing that list with the previous
+one (`comm`). A file written during the previous pass may look unchanged, because writing to an already dirty mapped
+page updates no timestamp. So every file whose ctime is later than the start of that pass is sent again. The start time
+is the timestamp of a marker file, so that it comes from the same kernel clock as the files' times.
 
-With `blocks`, only the changed blocks of large files are sent (`node_agent.volumes.blocks`), and tar sends the rest.
-Agents before 0.3.0 support only tar.
+With the `blocks` option, only the changed blocks of large files are sent (`node_agent.volumes.blocks`), and tar sends
+the rest. Agents before 0.3.0 support only tar.
 
-A pass of a volume in use can be a `snapshot`: containers stay frozen until the changes are staged on the local disk,
-and the transfer starts afterwards. With reflinks, staging clones the changed large files. Without them it reads those
-files and stores their changed blocks. Changed small files are archived in both cases.
+A volume in use can also be sent as a consistent snapshot (see `snapshot`). Its containers are paused while the changes
+are copied to a staging area on the local disk, and are sent from there after the containers resume. Changed large files
+are staged as reflinks if the file system supports them; otherwise they are read and their changed blocks are stored.
+Changed small files are always staged as a tar archive.
 
-File names are kept on disk, because there may be millions of them."""
+The lists of file names are kept on disk, not in memory, because there may be millions of names.
+"""
 
 from __future__ import annotations
 
@@ -53,8 +55,8 @@ CHUNK = 256 * 1024
 MAX_KEPT_PASSES = 8
 """Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers."""
 SMALL_STAGE = 1 << 20
-"""Bytes of temporary space that a snapshot may use even on a nearly full disk, where a replica on another
-node is needed most.
+"""Bytes of temporary space that a snapshot may use even on a nearly full disk. Small changes are thus still replicated
+when a replica on another node is needed most.
 """
 Freeze = Callable[[], AbstractAsyncContextManager[None]]
 """A function that returns a context manager, which prevents all writes to the volume for the duration of the block."""
@@ -90,10 +92,12 @@ if [ -n "$blocks" ] && [ -s all-large ]; then
     mv small names
 fi
 """
-"""A script that lists the volume and writes the lists of file names for one transfer (`Pass`). Only listed
-files are sent; otherwise no later list would show their deletion. Each name is sent with its directory, to
-keep the directory's times correct, and with its other hard links, which tar would otherwise split into
-separate files.
+"""A script that lists all files of the volume, and writes the lists of names to send or delete in one transfer
+(`Pass`).
+
+A file that appears after the listing is not sent. If it were, and it was deleted before the next listing, no transfer
+would delete it on the receiver. Each file is sent together with its directory, to keep the directory's times correct,
+and with its other hard links, which tar would otherwise split into separate files.
 """
 _DIGEST = rf"""
 find "$1" -xdev ! -type s \( -type d -printf 'd %m %U %G %T@ %P\0' -o -printf '%y %m %U %G %s %T@ %n %l %P\0' \) |
@@ -136,17 +140,23 @@ class Pass:
     source: Path
     """The directory to read: the volume itself, or a snapshot's reflinked copy of it."""
     work: Path
-    """A directory with files of NUL-terminated names: `gone` are removed, `names` go through tar, `large` are sent as
-    blocks, and `directories` lose their extended attributes before tar sets them again."""
+    """The directory with this transfer's lists of NUL-terminated file names. The list `gone` has the files to remove,
+    `names` those to send with tar, and `large` those to send as blocks. `directories` has the directories whose
+    extended attributes the receiver clears before tar sets them again.
+    """
     whole: bool
     manifests: Path | None = None
     """The directory with the block hashes of the receiver's large files. If None, the transfer is only a tar
     archive.
     """
     staged: Path | None = None
-    """A file with the last part of the transfer's stream, which was written while the containers were paused."""
+    """For a snapshot, the file that was written while the containers were paused. It holds the transfer's stream,
+    except for the blocks of reflinked large files, which are sent before it.
+    """
     began: int | None = None
-    """Files changed after this time (in nanoseconds) are sent again by the next pass. None if the source is frozen."""
+    """The time at which this transfer started, in nanoseconds. Files changed after it are sent again by the next
+    transfer. None for a snapshot, whose files cannot change.
+    """
 
     @property
     def gone(self) -> Path | None:
@@ -318,8 +328,8 @@ class VolumeSender:
                 path.unlink(missing_ok=True)
 
     def _remove_old_passes(self, number: str) -> None:
-        """Delete the files of an earlier attempt at the transfer `number`, and of the oldest transfers, on
-        which no receiver has built.
+        """Delete the records of any earlier attempt at the transfer `number`, and of all but the newest MAX_KEPT_PASSES
+        transfers. Records remain for a transfer until an incremental transfer based on it succeeds.
         """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
         for old_number in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
@@ -369,8 +379,8 @@ async def clone_large_files(prepared: Pass, target: Path) -> None:
 
 
 def _unreadable_error(prepared: Pass, line: bytes) -> str:
-    """Return an error message if a line of tar's output reports an unreadable file that the next transfer
-    will not send again, and "" otherwise.
+    """Return an error message if this line of tar's output reports an unreadable file, and "" otherwise. A file that
+    was changed or removed during the transfer is not an error, because the next transfer handles it.
     """
     if not (found := _UNREADABLE_FILE.fullmatch(line)):
         return ""
@@ -467,7 +477,8 @@ async def _read(file: Path) -> AsyncGenerator[bytes]:
 async def clone_links(source: Path, target: Path) -> None:
     """Copy a directory tree using hard links.
 
-    An incoming transfer replaces files instead of modifying them, so `source` is never changed.
+    A transfer can safely be received into `target`: it replaces files instead of modifying them, so the linked files in
+    `source` never change.
     """
     await asyncio.to_thread(remove_tree, target)
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
@@ -492,7 +503,9 @@ async def mirror(volumes: Sequence[tuple[Path, Path]], freeze: Freeze) -> None:
 
 
 async def _receive_locally(sender: VolumeSender, prepared: Pass, directory: Path) -> None:
-    """Apply a received transfer to `<directory>/volume`. With reflinks, large files are cloned and never read."""
+    """Apply a prepared transfer to the local directory `<directory>/volume`. If the file system supports reflinks,
+    large files are cloned and never read.
+    """
     receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
     await receiver.prepare(whole=prepared.whole)
     if prepared.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):

@@ -1,8 +1,9 @@
 """Copies volumes between pyswarm and the Docker daemon on the same machine, for `pyswarm migrate`.
 
-The copies are incremental (see `node_agent.volumes.copy`). Nothing here deletes or overwrites the files of a
-Docker volume. When migrating back, the data is copied into a new *spare* Docker volume, and the two volumes
-exchange their directories, so that the spare one keeps Docker's original data.
+The copies are incremental (see `node_agent.volumes.copy`). Nothing here deletes or overwrites the files of a Docker
+volume. When migrating back to Docker, the data is copied into a new Docker volume, called the spare volume. The spare
+volume and the original Docker volume then exchange their directories, so the spare one ends up with Docker's original
+data.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ class DockerVolumes:
         """One lock per Docker volume, so that an interrupted transfer has finished before the next one begins."""
 
     async def copy_in(self, request: ask.ImportDockerVolume) -> ask.Nothing:
-        """Copy a Docker volume, in full or incrementally, next to this node's volume of the given name.
+        """Copy a Docker volume to this node, in full or incrementally. The data is stored as the incoming copy of the
+        volume `request.name`, and does not yet replace that volume's data.
 
         Docker's volume is only read.
         """
@@ -66,7 +68,8 @@ class DockerVolumes:
             return False
 
     async def copy_out(self, request: ask.ExportDockerVolume) -> int:
-        """Copy this node's volume, in full or incrementally, into a spare Docker volume.
+        """Copy this node's volume, in full or incrementally, into a separate Docker volume (the spare volume), whose
+        contents `swap` later exchanges with those of the original Docker volume.
 
         Returns the inode of the spare volume's directory.
         """
@@ -93,7 +96,9 @@ class DockerVolumes:
             return target.stat().st_ino
 
     async def swap(self, request: ask.SwapDockerVolume) -> ask.Nothing:
-        """Exchange the contents of a Docker volume and of its spare volume, unless an earlier attempt already did."""
+        """Exchange the contents of a Docker volume with those of the spare volume that `copy_out` filled. Does nothing
+        if an earlier attempt already exchanged them.
+        """
         async with self._locks[request.docker_name]:
             volume = await _directory(request.socket, request.docker_name)
             if volume.stat().st_ino != request.inode:

@@ -1,9 +1,9 @@
-"""Freezes all writers of a volume, so that a database can start from a copy of it.
+"""Pauses (freezes) the containers that use a volume, so that a consistent copy of the volume can be made.
 
-The containers that use the volume are paused. A copy made then is crash-consistent: it looks like the result of a power
-cut, which databases are designed to survive. A hook in the container may flush the data first (`before`), and another
-runs afterwards (`after`). The frozen tasks are listed in a file, so that the next agent can unpause them if this one
-dies."""
+Such a copy is crash-consistent: it looks like the result of a power cut, which databases are designed to recover from.
+A hook command in the container may flush the data before the pause (`before`), and another may run after it (`after`).
+The paused tasks are listed in a file, so that the next agent can unpause them if this one dies.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +46,9 @@ class Worker(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreezeHooks:
-    """Commands that run before and after a freeze, in the first task that uses the volume."""
+    """Commands to run before a volume's containers are paused for a snapshot, and after they resume. They run in the
+    first running task that uses the volume.
+    """
 
     before: Sequence[str] = ()
     after: Sequence[str] = ()
@@ -79,12 +81,12 @@ class VolumeFreezer:
     async def hold(
         self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
     ) -> AsyncGenerator[None]:
-        """Pause every container that uses one of the volumes for the duration of the block, and call `report`
-        with the length of the pause in seconds.
+        """Pause every container that uses one of the volumes for the duration of the block, and call `report` with the
+        length of the pause in seconds.
 
-        All `before` hooks run first. Freezes that involve the same container run one at a time, including
-        their hooks. Raises Invalid when a hook fails or the freeze takes too long, and Conflict when a container
-        may have written to a volume meanwhile: because it started, or was unpaused in order to be stopped.
+        All `before` hooks run first. Calls that involve the same container run one at a time, including their hooks.
+        Raises Invalid if a hook fails or the pause takes too long. Raises Conflict if a container may have written to a
+        volume during the block, either because it was newly started or because it was unpaused in order to be stopped.
         """
         users = {name: self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))

@@ -1,15 +1,17 @@
 """The agent's side of volume moves: send a volume, receive one next to the existing data, and swap it into place.
 
-Next to a volume's `_data` there may be:
+Besides `_data`, a volume's directory may contain:
 
-    sent       records of the passes that were sent
+    sent       records of the transfers that this node sent
     arriving   the incoming copy
-    received   the number of the last pass that arrived completely
-    copied     the snapshot time of `_data`, if it is a replica that nothing here has written to since
-    replaced   the previous `_data`, until it is removed or kept
+    received   the number of the last transfer that arrived completely
+    copied     the snapshot time of `_data`; exists only while `_data` is a replica that no task here has written to
+    replaced   the previous `_data` after a swap, until it is deleted or turned into a separate volume
 
-Replaced data that is not such a replica is never deleted; it is kept as a separate volume. It may be newer than the
-incoming copy, for example on a node that was partitioned while its services started elsewhere."""
+Replaced data is deleted only if it is an unmodified replica (or empty). Any other data is kept as a separate volume,
+because it may be newer than the incoming copy, for example on a node that was partitioned while its services started
+elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -83,8 +85,8 @@ class VolumeMoves:
         """The snapshots that are staged and ready to send, keyed by volume name and transfer number."""
 
     async def recover(self) -> None:
-        """Finish any group replica update (`settle_group`) that the previous agent began, and remove the
-        leftovers of its transfers.
+        """Clean up after the previous agent process: finish swapping in any group of replicas that it was interrupted
+        in (see `settle_group`), and remove the leftovers of its transfers.
         """
         await asyncio.to_thread(self._recover)
 
@@ -175,10 +177,10 @@ class VolumeMoves:
         return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
-        """Download a backup next to the volume's data, unless the attempt `number` already did.
+        """Download a backup as the volume's incoming copy, which `settle` later swaps into place.
 
-        Returns the backup's series, which identifies the volume that it was made from. `settle` then swaps
-        the download into place.
+        `number` identifies the restore, so that a repeated request does not download the backup again. Returns the
+        backup's series, which identifies the volume that it was made from.
         """
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
@@ -269,8 +271,10 @@ class VolumeMoves:
         return arriving if arriving.exists() else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
-        """Return a digest of the volume's files, for comparing copies: of its current data, of the incoming
-        copy (`arriving`), or of the files that the transfer `of` sent. See `copy.digest`.
+        """Return a digest of the volume's files, for comparing copies (see `copy.digest`).
+
+        By default it covers the volume's current data. With `arriving` it covers the incoming copy instead. If `of` is
+        the number of a transfer, it covers the files as they were listed at the start of that transfer.
         """
         if of:
             return await digest_of_list(
@@ -335,9 +339,11 @@ class VolumeMoves:
             _sync(self._root)
 
     def _swap(self, name: str, inode: int) -> str:
-        """Make the directory with this inode the volume's data directory, unless it already is.
+        """Make the incoming copy, identified by the inode of its directory, the volume's data directory, unless it
+        already is.
 
-        Returns the name of the volume in which data left by an interrupted attempt was kept, or "".
+        An interrupted earlier attempt may have left replaced data behind. If that data is now saved as a separate
+        volume, returns that volume's name, and otherwise "".
         """
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
@@ -374,13 +380,16 @@ class VolumeMoves:
         return kept
 
     def keep_replica(self, name: str) -> None:
-        """Make the next `settle` keep this node's replica as a separate volume instead of deleting it."""
+        """Protect this node's replica of the volume from deletion: when `settle` next replaces it with an incoming
+        copy, it is kept as a separate volume.
+        """
         (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
 
     def _clear_replaced(self, name: str) -> str:
-        """Delete the data that an incoming copy has replaced, unless a task wrote to it on this node.
+        """Dispose of the volume's old data after an incoming copy has replaced it.
 
-        In that case keep it as a separate volume, and return that volume's name.
+        The old data is deleted if it is empty, or a replica that no task on this node wrote to. Otherwise it is kept as
+        a separate volume. Returns the name of that volume, or "".
         """
         replaced = self._root / name / "replaced"
         if not replaced.exists():

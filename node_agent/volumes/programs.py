@@ -65,8 +65,12 @@ async def jailed(
     stdout: Stream | None = None,
     after: Sequence[str] = (),
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """Run a command in a chroot with the volume. Its mounts disappear when it exits. `after` is a `block_program` that
-    runs first, outside the chroot."""
+    """Run a command in a chroot that contains the volume directory `data`. The chroot's mounts disappear when the
+    command exits.
+
+    `after` is an optional command line from `block_program`. That program runs first, outside the chroot, and then
+    executes the command.
+    """
     root = notes / "root"
     root.mkdir(exist_ok=True)
     unshared = ("unshare", "--mount", "--propagation", "private", "--")

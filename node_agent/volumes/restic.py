@@ -19,7 +19,9 @@ from pyswarm.host.subprocesses import spawn
 STALL_TIMEOUT = 120.0
 """Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
 _PROGRESS = 16 * 1024
-"""Bytes read or written that count as progress. An idle Go program still wakes itself through a pipe."""
+"""How many bytes restic must read or write for that to count as progress. It is more than zero, because even an idle Go
+program does a little I/O on an internal pipe.
+"""
 _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")

@@ -93,7 +93,8 @@ class VolumeStore:
         """Create a volume, or return the existing one.
 
         With `change`, an existing volume takes the new options; running containers keep the mount made with the old
-        ones. The record is written last, so a volume without one was never used."""
+        ones. The metadata file is written last, so a volume directory without that file was never used.
+        """
         with suppress(NotFound):
             known = self.get(volume.name)
             return self._changed(known, volume.options) if change else known
@@ -177,7 +178,9 @@ class VolumeStore:
             return ""
 
     def holds_data(self, name: str) -> bool:
-        """Whether the volume has content on this disk, other than an anonymous volume's untouched copy of the image."""
+        """Return whether the volume has data on this node's disk. An anonymous volume that holds only the unchanged
+        files copied from the image has none.
+        """
         home = self._root / name
         if self.get(name).options or not (home / "_data").is_dir() or self.needs_filling(name):
             return False

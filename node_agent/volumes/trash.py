@@ -29,8 +29,8 @@ log = logging.getLogger(__name__)
 MAX_AGE = 7 * 86_400.0
 MAX_ENTRIES = 200
 MAX_SHARE = 0.2
-"""The fraction of the disk that the trash may use. The entry that would be deleted last may exceed it while
-the disk has enough free space.
+"""The fraction of the disk that the trash may use. A single entry that is larger than this is still kept, as long as
+the disk has enough free space and no other node had the same data.
 """
 MIN_FREE_SHARE = 0.15
 """The disk is short of space when less than this share is free."""
@@ -158,7 +158,7 @@ class Trash:
         remove_tree(renamed)
 
     def delete_moved(self, name: str) -> None:
-        """Delete the old copies of a volume that moves left in the trash.
+        """Delete the trash entries that hold old copies of a volume, left behind when it was moved to another node.
 
         Called when the user deletes the volume itself.
         """

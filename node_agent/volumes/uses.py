@@ -68,8 +68,8 @@ class VolumeUses:
                     self._volumes.data(volume.name).with_name(_LEFT_BY).write_text(node_id)
 
     def inherited(self, node_id: str) -> dict[str, str]:
-        """Return the volumes left from this machine's earlier membership in a cluster, each with the node id
-        that it had then.
+        """Return the volumes left from this machine's earlier membership in a cluster, each mapped to the node id that
+        the machine had then. `node_id` is its current id.
         """
         found: dict[str, str] = {}
         for mark in sorted((self._paths.state / "volumes").glob(f"[!.]*/{_LEFT_BY}"))[:MAX_REPORTED]:

@@ -1,5 +1,5 @@
-"""Translate a Dockerfile with BuildKit's semantics into one that gives the same image on every supported buildah. Does
-no I/O.
+"""Translate a user's Dockerfile into one from which every supported buildah version builds the same image as BuildKit
+builds from the original. Does no I/O.
 
 tests/builds compares the results with BuildKit's.
 """

@@ -1,4 +1,6 @@
-"""Facts from outside the Dockerfile that its translation depends on. The builder fetches each when it is missing."""
+"""The external inputs needed to translate a Dockerfile for buildah: base images, digests of mounted files, and the
+options that buildah supports. The builder fetches each input when the translator reports it as missing.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +15,11 @@ class Image:
 
     name: str
     platform: str = ""
-    """Empty for the node's own."""
+    """The platform to use the image for; "" means this node's platform."""
     use: Literal["files", "base", "run"] = "files"
-    """`files` for the source of a COPY or a mount, `base` for FROM, and `run` for FROM in a Dockerfile with RUN."""
+    """How the Dockerfile uses the image: "files" as the source of a COPY or a mount, "base" in FROM, or "run" in FROM
+    if the Dockerfile also has RUN instructions.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,7 +27,9 @@ class BaseImage:
     """The configuration that a stage inherits from an image."""
 
     id: str = "scratch"
-    """The image to build on. It lacks `volumes` and `triggers`, which the translation adds where they belong."""
+    """The id of the image to build on: the base image with its volumes and ONBUILD triggers removed. The translator
+    adds them back, from `volumes` and `triggers`, at the right place in the Dockerfile.
+    """
     working_dir: str = ""
     user: str = ""
     env: Sequence[str] = ()
@@ -38,7 +44,7 @@ class Contents:
     """The files that a step mounts."""
 
     origin: str
-    """A stage or an additional context; "" is the build context."""
+    """The name of the build stage or additional build context that has the files; "" for the main build context."""
     path: str = ""
     stage: bool = False
 
@@ -51,7 +57,9 @@ class Option:
 
 
 class MissingInput(Exception):
-    """Interrupts a translation that needs another input."""
+    """Raised to interrupt the translation of a Dockerfile when it needs an input, such as a base image, that has not
+    been fetched yet.
+    """
 
     def __init__(self, key: Image | Contents | Option) -> None:
         super().__init__(key)

@@ -12,7 +12,7 @@ CONTEXT = "pyswarm-heredocs"
 """The name of the additional context that holds `Translation.files`."""
 STAGE = "pyswarm-stage-"
 EMPTY = "empty"
-"""An empty directory in that context."""
+"""The name of an empty directory in the additional build context CONTEXT."""
 _STEP = re.compile(r"(\[(\d+)/\d+\] )?STEP (\d+)/\d+: ")
 
 
@@ -36,11 +36,15 @@ class Translation:
     """The build arguments to pass to buildah."""
     warnings: Sequence[str] = ()
     missing: Image | Contents | Option | None = None
-    """The input that is needed to continue. If there is one, `stages` ends where the translation stopped."""
+    """The input that must be fetched before the translation can be completed, or None if it is complete. In an
+    incomplete translation, `stages` ends where the translator stopped.
+    """
     heading: str = ""
-    """If the last stage continues a stage of another translation: that stage's prefix in the output, like `[1/2] `."""
+    """Set if this Dockerfile builds only the rest of a stage whose first steps were cached: the prefix of that stage's
+    steps in the build output, such as `[1/2] `.
+    """
     skipped: int = 0
-    """In that case, how many of the user's steps came before."""
+    """If this Dockerfile builds only the rest of a stage, the number of the user's steps that come before that rest."""
 
     @property
     def text(self) -> str:
@@ -49,8 +53,9 @@ class Translation:
         return "".join(f"{line} #\n" if line.endswith("\\") else f"{line}\n" for line in lines)
 
     def restore_step(self, line: str) -> str | None:
-        """Return buildah's `STEP 2/5: ...` line with the user's instruction and numbering, "" for a step that the
-        translation added, and None for any other line."""
+        """Rewrite one of buildah's `STEP 2/5: ...` output lines to show the instruction and step number from the user's
+        Dockerfile. Returns "" for a step that the translation added, and None if the line is not a `STEP` line.
+        """
         found = _STEP.match(line)
         if found is None or not 0 < int(found[2] or 1) <= len(self.stages):
             return None
@@ -74,12 +79,16 @@ def count_user_steps(steps: Sequence[Step]) -> int:
 
 
 def stage_name(number: int) -> str:
-    """Return the name that a stage has for buildah, which unlike BuildKit is case-sensitive."""
+    """Return the generated name of a stage in the Dockerfile for buildah. The user's stage names are not used, because
+    they are case-sensitive in buildah but not in BuildKit.
+    """
     return f"{STAGE}{number}"
 
 
 def ignore_file(patterns: Iterable[tuple[str, bool]]) -> str:
-    """Return a `.dockerignore` for buildah, which treats spaces around a pattern as part of it."""
+    """Return the text of a `.dockerignore` for buildah, from (pattern, is an exception) pairs. The user's file is not
+    used as it is, because buildah treats spaces around a pattern as part of the pattern.
+    """
     return "".join(
         f"{'!' if exception else ''}{chr(92) if pattern.startswith(('#', '!')) else ''}{pattern}\n"
         for pattern, exception in patterns

@@ -24,20 +24,23 @@ _URL = re.compile(r"https?://")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reads:
-    """A build step's inputs other than its instruction and its parent image. Image ids, and the digests of
-    here-documents and mounted files, are already part of the instruction."""
+    """The inputs that a build step's result depends on, apart from its instruction and its parent image.
+
+    Image ids and the digests of here-documents and mounted files are not listed, because the translated instruction
+    already contains them.
+    """
 
     stages: Sequence[str] = ()
     context: str = ""
     """The additional context that `files` are in; "" for the build context."""
     files: Sequence[str] = ()
-    """Paths and patterns."""
+    """The paths and patterns of the files that the step copies from the build context."""
     arguments: bool = False
-    """Whether the values of the build arguments matter."""
+    """Whether the step's result depends on the values of the build arguments."""
     remote: bool = False
-    """Whether it downloads files, which only buildah can compare."""
+    """Whether the step downloads files. If so, only buildah can tell whether a cached result is still valid."""
     writes: bool = False
-    """Whether it can write to a context, which buildah 1.28 does not undo."""
+    """Whether the step can modify a build context through a writable mount. buildah 1.28 does not undo such changes."""
 
 
 def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
@@ -79,10 +82,14 @@ def base_of(steps: Sequence[Step]) -> str:
 
 
 def last_resumable(steps: Sequence[Step]) -> int:
-    """Return how many steps after FROM can at most be taken from the cache if later steps must still run.
+    """Return the maximum number of a stage's steps after FROM that may be taken from the cache when the rest of the
+    stage still has to be built.
 
-    The stage continues with a new FROM. That would run ONBUILD triggers and act on volumes, and a later ENTRYPOINT
-    would reset the inherited CMD."""
+    The rest is built with a new FROM of the last cached image, so the cached part must end before an instruction that
+    would then behave differently: ONBUILD (the new FROM would run the trigger), VOLUME (buildah would treat it as a
+    volume of the base image), or a CMD that is followed by ENTRYPOINT (which resets a CMD inherited from the base
+    image).
+    """
     keywords = [step.text.partition(" ")[0].upper() for step in steps[1:]]
     for number, keyword in enumerate(keywords):
         if keyword in ("ONBUILD", "VOLUME") or (keyword == "CMD" and "ENTRYPOINT" in keywords[number:]):
@@ -98,10 +105,12 @@ def heading(translation: Translation, number: int) -> str:
 def resumed(
     translation: Translation, number: int, done: int, image: str, stages: Mapping[str, str]
 ) -> Translation:
-    """Return the Dockerfile for the rest of a stage whose first `done` steps after FROM produced `image`.
+    """Return a Dockerfile that builds the rest of stage `number`, starting from `image`, the result of the stage's
+    first `done` steps after FROM.
 
-    `stages` has the image of each stage that the remaining steps read. ARGs are declared again, because an image does
-    not store them."""
+    `stages` maps the name of each other stage that the remaining steps read from to its image id. ARGs are declared
+    again, because an image does not store them.
+    """
     steps = translation.stages[number]
     before, rest = steps[: done + 1], steps[done + 1 :]
     needs_arguments = any(step.text.startswith("RUN ") or "$" in step.text for step in rest)

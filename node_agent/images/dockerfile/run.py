@@ -20,12 +20,17 @@ from pyswarm.images.dockerfiles import mount_fields
 from pyswarm.images.instructions import HEREDOC, Instruction
 
 Source = Callable[[str, str], tuple[str, str]]
-"""Takes a bind mount's `from` and `source`; returns `from` for buildah and a digest of the mounted files."""
+"""Resolves a `RUN --mount=type=bind`. It takes the mount's `from` and `source` fields, and returns the `from` value to
+give buildah and a digest of the mounted files.
+"""
 
 
 def translate_run(instruction: Instruction, stage: Stage, source: Source, files: dict[str, str]) -> str:
-    """Return the instruction for buildah. A script with a `#!` line is added to `files`; any other script is passed to
-    the step's shell as text, so that SHELL applies."""
+    """Translate a RUN instruction for buildah.
+
+    A here-document script that starts with `#!` is added to `files`, and the step mounts and executes it. Any other
+    script is passed to the step's shell as text, so that SHELL applies.
+    """
     flags: list[str] = []
     # In buildah ENV always wins over ARG; in BuildKit the later of the two does.
     shadowed = {name: value for name, value in stage.arguments.items() if stage.env.get(name, value) != value}
@@ -54,7 +59,7 @@ def translate_run(instruction: Instruction, stage: Stage, source: Source, files:
 
 
 def one_line_script(instruction: Instruction) -> str:
-    """Return a one-line shell command that runs a command with here-documents."""
+    """Convert a RUN command that has here-documents into an equivalent shell command on a single line."""
     if HEREDOC.match(instruction.arguments):
         return _eval(instruction.documents[0].text)
     return _eval(
@@ -65,14 +70,18 @@ def one_line_script(instruction: Instruction) -> str:
 
 
 def add_file(name: str, text: str, files: dict[str, str]) -> str:
-    """Add a here-document to `files` and return its path, which changes with the text so that the cache notices."""
+    """Add a here-document to `files` and return its path. The path contains a digest of the text, so changing the text
+    invalidates the build cache.
+    """
     path = f"{short_digest(text)}/{name}"
     files[path] = text
     return path
 
 
 def _eval(script: str) -> str:
-    """`<<` is escaped because newer releases of buildah would take it for a here-document."""
+    """Return a one-line shell command that evaluates `script`. `<<` is escaped, because newer releases of buildah would
+    take it for the start of a here-document.
+    """
     text = script.rstrip("\n").replace("\\", "\\\\").replace("\n", "\\n").replace("'", "\\0047")
     return f"""eval "$(printf %b '{text.replace("<<", "<" + chr(92) + "0074")}')\""""
 
@@ -97,8 +106,12 @@ def _fields(text: str, stage: Stage) -> dict[str, str]:
 
 
 def _mount(fields: dict[str, str], source: Source) -> list[str]:
-    """Return the flags for one mount. buildah's cache key is a step's text, so a bind mount must add the digest of
-    its files to that text. It does so as the id of a secret that does not exist, for which nothing is mounted."""
+    """Return buildah's `--mount` flags for one mount of a RUN instruction.
+
+    buildah's cache key is the text of the step, so the text must change when bind-mounted files do. A bind mount
+    therefore gets a second flag: a secret mount whose id contains the digest of the files. No such secret exists, so
+    that flag mounts nothing.
+    """
     if fields["type"] != "bind":
         return [_flag(fields)]
     origin, digest = source(fields.get("from", ""), fields.get("source", ""))
@@ -113,8 +126,9 @@ def _flag(fields: dict[str, str]) -> str:
 def _secret_variable(name: str, fields: dict[str, str]) -> tuple[str, str]:
     """Return the flag that mounts a secret and the shell commands that export it as a variable.
 
-    The dot preserves line breaks at the end of the secret. Standard error is dropped because `sh -x` would print the
-    secret there."""
+    The commands append a dot to the secret and strip it again, because `$(...)` would drop trailing line breaks. Their
+    standard error is discarded, because `sh -x` would print the secret there.
+    """
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
         raise Invalid(f"RUN --mount=type=secret: env={name} is not a valid variable name")
     file = f"/.secret-{name}"

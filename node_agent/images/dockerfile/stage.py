@@ -20,12 +20,14 @@ _DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 @dataclass(slots=True, kw_only=True)
 class Stage:
     name: str
-    """In lower case; the stage's number if it has no name."""
+    """The stage's name in lower case, or its number if it has no name."""
     escape: str = "\\"
     env: dict[str, str] = field(default_factory=dict[str, str])
     """The environment of the image."""
     arguments: dict[str, str] = field(default_factory=dict[str, str])
-    """The declared build arguments that have a value, unless a later ENV has replaced it."""
+    """The build arguments (ARG) that are declared and have a value. An argument is removed when a later ENV sets the
+    same name.
+    """
     working_dir: str = "/"
     user: str = ""
     shell: Sequence[str] = ()
@@ -48,7 +50,9 @@ class Stage:
         )
 
     def child(self, name: str) -> Stage:
-        """Return a stage that begins with `FROM` this one. In it, ENV wins over inherited arguments."""
+        """Return a new stage that uses this stage as its base (`FROM`). It inherits the build arguments, except those
+        whose name is also set by ENV.
+        """
         return Stage(
             name=name,
             env=dict(self.env),
@@ -69,10 +73,13 @@ class Stage:
         return expand(word, self.variables, self.escape)
 
     def quote(self, value: str) -> str:
-        """Return a word that buildah expands to exactly `value`, and that differs for different values.
+        """Quote `value` as a Dockerfile word that buildah expands to exactly `value`. Different values give different
+        words, because buildah uses the instruction's text as its cache key.
 
-        A line break cannot be written in a Dockerfile, so it stays a reference to the variable that it came from.
-        The digest of the value is appended as the name of an unset variable, because the text is the cache key."""
+        A Dockerfile word cannot contain a line break, so multi-line text is written as a reference to the variable that
+        it came from. To make such a word depend on the value, `${PYSWARM_<digest of the value>}` is appended; that
+        variable is unset and expands to nothing.
+        """
         if "\n" not in value:
             return shlex.quote(value)
         names = {text: name for name, text in {**self.arguments, **self.env}.items() if "\n" in text}

@@ -41,9 +41,11 @@ _SCRIPT_SHOWN = 60
 
 
 def translate(text: str, request: BuildImage, node_platform: str, inputs: Inputs) -> Translation:
-    """Translate the stages that the request's target needs, or stop at the first input that is missing.
+    """Translate the Dockerfile stages that the request's target depends on into a Dockerfile for buildah.
 
-    The result includes the request's arguments, labels and target. Raises Invalid."""
+    If an input is not in `inputs`, the translation stops there and the result's `missing` field names that input. The
+    request's build arguments, labels and target are already applied in the result. Raises Invalid.
+    """
     translator = _Translator(list(instructions(text)), request, node_platform, inputs)
     missing = None
     try:
@@ -114,7 +116,9 @@ class _Translator:
     # ------------------------------------------------------------------------------ stages
 
     def _find(self, name: str, before: int) -> int | None:
-        """Return the number of an earlier stage. An additional context of the same name replaces a stage."""
+        """Return the number of the stage called `name` among the stages before number `before`, or None. Also returns
+        None if an additional build context has that name, because the context takes precedence.
+        """
         if name in self._request.additional_contexts:
             return None
         return next((n for n in range(before) if name.lower() in (self._names[n], str(n))), None)
@@ -159,7 +163,9 @@ class _Translator:
         return require(self._inputs.images, Image(name, "" if platform == self._node else platform, use))
 
     def _source(self, name: str) -> tuple[str, int | None]:
-        """Resolve the value of `--from`: return it for buildah, and the number of the stage that it names."""
+        """Resolve the value of a `--from` flag. Returns the value to give buildah, and the number of the stage that it
+        names (None if it does not name a stage).
+        """
         number = self._find(name, len(self.stages) - 1)
         if number is not None and number not in self._needed:
             raise Invalid(
@@ -202,7 +208,9 @@ class _Translator:
     def _translate(
         self, instruction: Instruction, stage: Stage, following: Instruction | None
     ) -> Iterator[str]:
-        """Yield the instructions for buildah that stand for one of the user's, and update the stage."""
+        """Yield the buildah instructions that replace one instruction of the user's Dockerfile, and apply its effects
+        to `stage`.
+        """
         match instruction.keyword:
             case _ if not instruction.arguments and instruction.keyword not in ("CMD", "ENTRYPOINT"):
                 raise Invalid(f"{instruction.keyword} requires at least one argument")
@@ -393,7 +401,7 @@ def _copy_line(keyword: str, flags: Sequence[str], paths: Sequence[str], stage: 
 
 
 def _each_port(word: str) -> Sequence[str]:
-    """Expand a range of ports, which buildah would take for the name of one port."""
+    """Expand a port range in EXPOSE into single ports, because buildah would treat the whole range as one port."""
     found = _PORTS.fullmatch(word.rpartition(":")[2])
     if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
         raise Invalid(f"EXPOSE {word}: write PORT or FIRST-LAST, optionally with /tcp, /udp or /sctp")

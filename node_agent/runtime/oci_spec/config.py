@@ -1,5 +1,5 @@
-"""Builds a container's whole OCI configuration from its sections, including `linux` except for devices and
-resources.
+"""Assembles a container's OCI configuration from the sections that the other modules of this package build. The `linux`
+section is built here, apart from its devices and resources.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Bundle:
     """None for unconfined, "" for the default profile, otherwise a profile's content."""
     capabilities: frozenset[str]
     cgroup: str
-    """The container's cgroup, absolute inside each hierarchy."""
+    """The path of the container's cgroup, from the root of a cgroup hierarchy."""
     warnings: tuple[str, ...] = ()
 
     def text(self, seccomp: str = "") -> str:

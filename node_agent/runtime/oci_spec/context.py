@@ -53,7 +53,9 @@ DEFAULT_SYSCTLS: Mapping[str, str] = {
     "net.ipv4.ip_unprivileged_port_start": "0",
     "net.ipv4.ping_group_range": "0 2147483647",
 }
-"""As in Docker: in its own network namespace, any process may listen on port 80 and send a ping."""
+"""Docker's default sysctls for a container with its own network namespace. They let any process listen on a privileged
+port, such as 80, and send pings.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -50,11 +50,11 @@ def _groups(gid: int, groups: tuple[int, ...]) -> tuple[int, ...]:
 
 
 def capability_sets(caps: Sequence[str]) -> Json:
-    """Return the capability sets that Docker gives a container, with none inheritable or ambient (CVE-2022-24769).
+    """Return the capability sets that Docker gives a container: `caps` as the bounding, effective and permitted sets,
+    and no inheritable or ambient capabilities (CVE-2022-24769).
 
-    The sets are the same for every user. For a user other than root, execve(2) drops all capabilities except
-    the program's file capabilities, and under no-new-privileges those are granted only if they were in the
-    permitted set before.
+    Non-root users get the same sets, because execve(2) drops all their capabilities anyway, except the program's file
+    capabilities. Under no-new-privileges, even those are granted only if they were already in the permitted set.
     """
     names = list(caps)
     return {"bounding": names, "effective": names, "permitted": names}

@@ -32,8 +32,9 @@ def _limits(context: Context) -> Json:
 
 
 def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[DeviceNode]]) -> Json:
-    """Return the limits that can be updated on a running container. `disks` are the devices found at its
-    `disk_paths`."""
+    """Return the task's resource limits that can be updated on a running container. `disks` maps each path from
+    `disk_paths(task)` to the devices found there.
+    """
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
     # The runtime leaves unspecified limits unchanged.
     return {"pids": {"limit": -1}, **_limits(Context(launch, cgroup, Host(), disks))}
