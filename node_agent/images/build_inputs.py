@@ -99,7 +99,7 @@ class BuildInputs:
             return image
         if image is not None and not request.pull and store.config(image).architecture == architecture:
             return image
-        # The full name keeps the machine's aliases from sending `fedora` to another registry than Docker Hub.
+        # Use the full name, or the machine's aliases could resolve `fedora` to a registry other than Docker Hub.
         text = f"FROM {parse(name).pull_name}"
         pull = replace(
             request,

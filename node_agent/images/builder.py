@@ -367,7 +367,7 @@ def _copy_layer(request: Commit, target: Path) -> None:
     for path in sorted(request.mounted, reverse=True):
         source = root / path.lstrip("/")
         if source.parent.resolve() != source.parent:
-            continue  # a link leads out of the layer
+            continue  # a symlink in the path could lead out of the layer
         with suppress(OSError):
             if source.is_dir() and not source.is_symlink():
                 source.rmdir()

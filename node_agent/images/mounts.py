@@ -99,7 +99,7 @@ class Holders:
         if self._library.store.stamp() is None:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []
-        # Go by the name, because the container may be based on a variant of the image (see `stripping`).
+        # Identify the image by the container's name: the container may be based on a variant (see `stripping`).
         ids = {_HOLDER + image.id[:_ID_LENGTH]: image.id for image in self._library.store.images()}
         return {
             str(entry["containername"]): ids.get(entry["containername"], str(entry["imageid"]))

@@ -31,7 +31,8 @@ async def stripped(library: Library, image_id: str, *, volumes: bool = False) ->
     unwanted = [name for name in ("OnBuild", "Volumes" if volumes else "") if config.get(name)]
     if not unwanted:
         return image.id
-    # buildah's cache compares histories, so the entry keeps steps on the variant apart from steps on the image.
+    # buildah's cache compares image histories. This extra history entry keeps it from confusing steps built on the
+    # variant with steps built on the original image.
     entry = {"created": raw.get("created"), "created_by": f"unset {' '.join(unwanted)}", "empty_layer": True}
     layers = raw["rootfs"].get("diff_ids") or ()
     history = [*(raw.get("history") or [{"created": raw.get("created")}] * len(layers)), entry]

@@ -135,7 +135,7 @@ def resources(devices: Devices) -> tuple[GenericResource, ...]:
     )
 
 
-# ------------------------------------------------------------------------------------------ what is wanted
+# ----------------------------------------------------------------------------------------- device requests
 
 
 def wants_devices(task: Task) -> bool:

@@ -151,7 +151,7 @@ class Container:
         _forget_descriptor(self.init)
         self._monitor = self.init = None
 
-    # ------------------------------------------------------------------------------------ its end
+    # --------------------------------------------------------------------------------------- exit
 
     def send_signal(self, number: int) -> None:
         """Send a signal to the container's first process. Raises NotFound if it has exited."""

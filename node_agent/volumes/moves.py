@@ -85,8 +85,8 @@ class VolumeMoves:
         """The snapshots that are staged and ready to send, keyed by volume name and transfer number."""
 
     async def recover(self) -> None:
-        """Clean up after the previous agent process: finish swapping in any group of replicas that it was interrupted
-        in (see `settle_group`), and remove the leftovers of its transfers.
+        """Clean up after the previous agent process: complete any interrupted swap of a group of replicas
+        (see `settle_group`), and remove the leftovers of its transfers.
         """
         await asyncio.to_thread(self._recover)
 

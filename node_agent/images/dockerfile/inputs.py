@@ -27,8 +27,8 @@ class BaseImage:
     """The configuration that a stage inherits from an image."""
 
     id: str = "scratch"
-    """The id of the image to build on: the base image with its volumes and ONBUILD triggers removed. The translator
-    adds them back, from `volumes` and `triggers`, at the right place in the Dockerfile.
+    """The id of the image to build on: the base image without the volumes and ONBUILD triggers that are listed in
+    `volumes` and `triggers`. The translator applies those itself, at the right place in the Dockerfile.
     """
     working_dir: str = ""
     user: str = ""
