@@ -169,7 +169,8 @@ async def _error_middleware(request: web.Request, handler: Next) -> web.StreamRe
 
 
 async def serving(backend: Backend) -> web.AppRunner:
-    """Set up the application for connections. `runner.server` is the protocol factory."""
+    """Create and set up the aiohttp runner for the application, without listening on a socket. The caller accepts
+    connections itself, and uses `runner.server` as their asyncio protocol factory."""
     runner = web.AppRunner(
         application(backend),
         access_log=None,

@@ -1,9 +1,14 @@
 """The process that serves Docker's clients and Prometheus:
 `python -m engine_api.main STATE_DIR CONTROL open|locked KIND=FD...`.
 
-`manager.engine_sockets` starts it with the listening sockets (`local` and `far` for the Engine API, `metrics` for
-Prometheus) and with `revision`, a `SharedRevision`. Like the command line, it uses the manager's control API. It exits
-after being idle for a while."""
+`manager.engine_sockets` starts it. CONTROL is the address of the manager's control API, which this process uses just as
+the command line does. `locked` means that the manager is waiting for its unlock key. Each KIND=FD names an inherited
+file descriptor:
+- `local` and `far` are the Engine API's listening sockets, for local and for remote (TLS) clients.
+- `metrics` is the listening socket for Prometheus.
+- `revision` is a `SharedRevision`, the counter in shared memory that shows whether cached responses are still valid.
+
+The process exits after being idle for a while."""
 
 from __future__ import annotations
 
@@ -45,8 +50,8 @@ ACCEPT_RETRY_DELAY = 1.0
 
 
 class Server:
-    """Accepts clients: on the local socket those that `pyswarm.transport.local_socket` allows, and elsewhere those with
-    a certificate."""
+    """Accepts client connections. On the local socket, `pyswarm.transport.local_socket` decides which users may
+    connect. Remote clients must present a TLS certificate."""
 
     def __init__(self, backend: Backend, sockets: Mapping[str, socket.socket]) -> None:
         """`sockets` are the listening sockets by kind."""

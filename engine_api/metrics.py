@@ -53,7 +53,8 @@ _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("fs_writes_bytes", "Bytes that the container has written to disks", lambda use: use.block_write),
 )
 _MACHINE = ("/", *("" for _ in _LABELS[1:]))
-"""Labels of cAdvisor's root container, which stands for the machine. Here it is the sum of all containers."""
+"""The label values of cAdvisor's root container (`/`), which represents the whole machine. pyswarm uses them for the
+network metrics summed over all containers."""
 _STATES = ("running", "sleeping", "stopped", "uninterruptible", "iowaiting")
 """cAdvisor's process states. pyswarm counts all processes as running."""
 _GAUGES: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (

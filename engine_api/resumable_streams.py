@@ -17,8 +17,8 @@ LastEvents = dict[str, EventMessage]
 
 
 async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGenerator[EventMessage]:
-    """Yield the existing objects, then `synced`, then each change. Matching objects are held in memory, so use only
-    selective filters."""
+    """Yield an event for each existing object that matches `filters`, then an event with the action `synced`, then an
+    event for each change. The matching objects are held in memory, so use only filters that match few objects."""
     known: LastEvents | None = None
     retries = RetryWindow()
     while True:

@@ -1,7 +1,10 @@
-"""BuildKit's Control and LLBBridge services, backed by the node's own builds.
+"""Implements BuildKit's Control and LLBBridge gRPC services on top of the node's own image builder. Only Dockerfile
+builds are supported.
 
-buildx calls `Control.Solve` without a build definition. Acting as its own frontend, it then calls `LLBBridge.Solve` for
-the Dockerfile. The first call waits until the frontend has called `Return`. Only Dockerfiles are supported."""
+buildx runs a build with these calls:
+- `Control.Solve` starts the build, but carries no build definition. This call stays open until the build ends.
+- `LLBBridge.Solve` builds the Dockerfile. In BuildKit's terms, buildx acts as the build's *frontend* here.
+- `LLBBridge.Return` reports the frontend's result, after which `Control.Solve` returns."""
 
 from __future__ import annotations
 
@@ -38,7 +41,8 @@ class Build:
     def __init__(self) -> None:
         self.request: asyncio.Future[pb.ControlSolveRequest] = asyncio.get_running_loop().create_future()
         self.returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Completes when the client's frontend is done, with its error if it failed."""
+        """A future that completes when the build ends, normally with the client's `LLBBridge.Return` call. If that call
+        reports an error, the future raises it."""
         self.response: dict[str, str] = {}
         self.statuses: asyncio.Queue[pb.StatusResponse | None] = asyncio.Queue()
 
@@ -104,7 +108,8 @@ class Builder:
         return pb.InfoResponse(version=pb.BuildkitVersion(package="pyswarm", version=f"v{__version__}"))
 
     async def usage(self, solve_request: pb.Empty, context: Any) -> pb.DiskUsageResponse:
-        """Report no usage: the build cache consists of images, which `docker system df` reports."""
+        """Respond to BuildKit's disk usage request with an empty list. The build cache consists of images, so
+        `docker system df` already reports it with the images."""
         return pb.DiskUsageResponse()
 
     async def prune(self, solve_request: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:

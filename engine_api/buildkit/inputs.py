@@ -85,8 +85,9 @@ async def _files(session: Session, directory: str, ignore: bytes | None = None) 
 
 
 async def _contexts(session: Session, ignore: bytes | None, extra_contexts: Mapping[str, str]) -> Entries:
-    """Yield the build context's entries, then those of the additional contexts. `extra_contexts` maps a folder in the
-    context to the client's directory."""
+    """Yield the files of the main build context, then those of the additional contexts (`--build-context`), as entries
+    of one archive. `extra_contexts` maps the folder that each additional context gets in the archive to the name of the
+    client's directory that provides it."""
     async with aclosing(await _files(session, "context", ignore)) as files:
         async for entry in files:
             yield entry

@@ -112,9 +112,9 @@ class Session:
     async def files(
         self, directory: str, *, include: Sequence[str] = (), exclude: Sequence[str] = ()
     ) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
-        """Yield the entries of one of the client's directories (`context`, `dockerfile`), in the client's order. Each
-        entry is yielded once to start it, then again for each chunk of its data. Raises Invalid with the client's
-        error."""
+        """Yield the entries of one of the client's directories (such as `context` or `dockerfile`), in the client's
+        order. Each entry is first yielded as (header, b""), and then as (header, chunk) for each chunk of its data.
+        Raises Invalid with the client's error."""
         call = self._channel.stream_stream(
             "/moby.filesync.v1.FileSync/DiffCopy", pb.Packet.SerializeToString, pb.Packet.FromString
         )(None, metadata=_metadata(directory, include, exclude))

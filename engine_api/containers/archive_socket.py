@@ -1,8 +1,9 @@
-"""Transfers files of local containers directly between this process and the agent's archive helper, over a dedicated
-socket.
+"""A fast path for copying files to and from containers on this node, over a dedicated Unix socket.
 
-Going through the managers, as transfers from other nodes do, would pack the data into messages three times. A chunked
-upload, which is what the Docker CLI sends, bypasses this process too: the helper borrows the client's connection."""
+The socket connects this process to the agent's archive helper, the subprocess that packs and unpacks a container's
+files. Transfers for containers on other nodes go through the managers instead, which packs the data into messages three
+times. For an upload with chunked encoding, which is what the Docker CLI sends, the data bypasses this process too: the
+helper reads it directly from the client's connection."""
 
 from __future__ import annotations
 

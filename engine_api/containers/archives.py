@@ -48,7 +48,8 @@ def _docker_not_found(call: Call) -> Generator[None]:
 
 
 async def _stat(call: Call, container: Container) -> dict[str, str]:
-    """Return the header that describes the path. Raises NotFound."""
+    """Return the HTTP response header with the file status (stat) of the requested path in the container. Raises
+    NotFound."""
     with _docker_not_found(call):
         request = StatFile(**container.reference(), path=_path(call))
         found = await node_client.ask(call.client, request, node=container.node)

@@ -116,8 +116,8 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
 async def _run_session(
     session: Coroutine[None, None, int], attached_client: CountingClient, spec: ContainerSpec
 ) -> None:
-    """Run an attach session until the process exits. If the container's stdin stays open, a client can also detach by
-    closing its own stdin, as in `echo x | docker attach`."""
+    """Run an attach session until the container's process exits. If the container has neither `StdinOnce` nor a
+    terminal, the session also ends shortly after the client closes its stdin, as in `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
         await session
         return

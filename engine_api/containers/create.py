@@ -73,8 +73,9 @@ async def _create_record(client: Client, spec: ServiceSpec) -> str:
 
 
 async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
-    """Create a container's plain local volumes before it starts, as Docker does. Cluster volumes and volumes with
-    options are created at start, as is any that the node fails to create now."""
+    """Create the container's named volumes on this node now, before the container starts, as Docker does. Three kinds
+    are left to be created at start: volumes that have a record in the cluster, volumes with driver options, and volumes
+    that the node fails to create now."""
     plain = [mount for mount in spec.task.container.mounts if mount.type == "volume" and mount.source]
     plain = [each for each in plain if each.volume_driver is None or not each.volume_driver.options]
     if not plain:

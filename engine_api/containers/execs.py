@@ -34,8 +34,8 @@ MAX_EXECS = 1_000
 NOT_STARTED = 126
 """Exit code of a command that its node refused to start."""
 AFTER_THE_HEAD = 0.2
-"""Seconds to wait before writing an error, because docker-py loses data that arrives together with the response
-headers."""
+"""Seconds to wait between sending the response headers and writing an error, because docker-py loses data that arrives
+together with the headers."""
 _ATTACHED = {"stdout": "AttachStdout", "stderr": "AttachStderr"}
 
 

@@ -17,14 +17,15 @@ CONFIG = (
     *("ArgsEscaped", "AttachStderr", "AttachStdin", "AttachStdout", "ExposedPorts", "MacAddress"),
     *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "StopTimeout", "Volumes"),
 )
-"""The Config fields that come only from the container itself. The other fields are merged from the image's and the
-client's values."""
+"""The fields of a container's `Config` that are stored as the client sent them, if they differ from the values derived
+from the spec. The other fields are not stored, because `inspect` merges them from the image's and the client's
+values."""
 
 
 DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
-"""Fields that show their effective default when the client did not set them."""
+"""The HostConfig fields for which `inspect` shows the effective default if the client did not set them."""
 ENDPOINT = ("IPAMConfig", "Links")
-"""Endpoint fields that a network attachment does not fully capture."""
+"""The fields of Docker's EndpointSettings that the spec's network attachment cannot fully represent."""
 
 
 def unrepresented(body: Json, shown: Json) -> str:

@@ -1,7 +1,8 @@
 """Delays a container's removal until clients that follow its log have received all of it.
 
-docker-py's `run(remove=True)` requests the log, waits, removes the container, and only then reads. dockerd has the file
-open by then, but here the last lines still have to be fetched from a node."""
+docker-py's `run(remove=True)` requests the log, waits for the container to exit, removes the container, and only then
+reads the log. That works with dockerd, which already has the log file open. pyswarm still has to fetch the last lines
+from the container's node, so the container must exist until it has done so."""
 
 from __future__ import annotations
 

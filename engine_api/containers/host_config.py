@@ -193,8 +193,9 @@ def _healthcheck(config: Json) -> Healthcheck | None:
 
 
 def _command_arguments(config: Json, name: str) -> tuple[str, ...] | None:
-    """Parse Entrypoint or Cmd. None, or an empty Cmd, means the image's value; an empty Entrypoint clears the
-    image's."""
+    """Parse the field `name` of a container's Config, which is Entrypoint or Cmd. Returns None, meaning that the
+    image's value applies, if the field is null or is an empty Cmd. An empty Entrypoint returns (), which clears the
+    image's entrypoint."""
     value = config.get(name)
     if value is None:
         return None
@@ -413,7 +414,9 @@ def _port(name: str, published: str, address: str) -> PortConfig:
 
 
 def _networks(config: Json, mode: str) -> tuple[NetworkAttachmentSpec, ...]:
-    """Return the network of `--network` and the others in the endpoint settings. () means only the default network."""
+    """Return the container's network attachments: first the network given with `--network` (`mode`), then the other
+    networks in the request's endpoint settings. Returns () if the container uses only the default network, without any
+    settings."""
     given = _endpoints(config)
     first = [] if mode in _NO_NETWORK else [mode]
     names = [*first, *(name for name in given if name not in (mode, *_NO_NETWORK))]
@@ -597,7 +600,7 @@ def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]
 
 
 def _environment(image: Sequence[str], own: Sequence[str]) -> list[str]:
-    """Return the container's variables, then the image's that they do not override. A bare name unsets a variable and
-    is shown as given."""
+    """Return the container's own environment variables, followed by the image's variables that they do not override. An
+    entry without `=` hides the image's variable of that name, and is itself returned unchanged."""
     own_by_name = {each.partition("=")[0]: each for each in own}
     return [*own_by_name.values(), *(each for each in image if each.partition("=")[0] not in own_by_name)]

@@ -1,7 +1,8 @@
-"""Starts, stops, updates and removes standalone containers. Each is a single-task service on this manager's node.
+"""Starts, stops, updates and removes standalone containers (`docker run`). Each is stored as a hidden single-task
+service that runs on this manager's node.
 
-A container that belongs to a service can be stopped or restarted as in Docker, and its service then decides whether to
-replace it. Any other change is refused with a pointer to the equivalent service command."""
+A container of a regular Swarm service can be stopped or restarted as in Docker, and its service then decides whether to
+replace it. Any other change to such a container is refused, with an error that names the equivalent service command."""
 
 from __future__ import annotations
 
@@ -55,8 +56,8 @@ from pyswarm.status.container_state import LIVE, began
 MAX_EMPTY_BODY = 7
 """Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""
 CONTAINER_LABEL = "pyswarm.container"
-"""Label on a config that holds a file from `docker cp`. Earlier releases stored files this way if the container had not
-started yet. The value is the container's id."""
+"""The label that marks a Swarm config as holding a file for a container; its value is the container's id. Earlier
+releases created such configs for files that `docker cp` copied into a container that had not started yet."""
 
 
 # ------------------------------------------------------------------------------------------- start

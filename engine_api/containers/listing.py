@@ -88,7 +88,8 @@ class _Selection:
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._between = Between(self._pairs)
         self.page_limit = None if self._between.named else self._limit
-        """How many containers of each page, newest first, can be in the result at most."""
+        """The number of containers to keep from each page of tasks, newest first, or None to keep all. It is the
+        request's `limit`, unless a `before` or `since` filter is set."""
         self.needs_images = any(key in IMAGE_FILTERS for key, _ in self._pairs)
 
     def matches(

@@ -233,7 +233,8 @@ async def _current_stats(client: Client, task: Task | None) -> ContainerStats | 
 
 
 async def top(call: Call) -> web.Response:
-    """List the processes as `ps -ef` does in the container or, with other arguments, as ps does on its node."""
+    """Handle `docker top`: list the container's processes in the format of `ps -ef`. If the client gives other `ps`
+    arguments, they are passed to `ps` on the container's node."""
     container = await find(call.client, call.part("id"))
     task = live(container)
     ps_args = call.text("ps_args")

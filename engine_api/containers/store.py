@@ -19,8 +19,9 @@ def standalone_service(container: Container, hint: str) -> Service:
 
 
 def changeable(container: Container, hint: str) -> Service:
-    """Return the service record of a standalone container (see `standalone_service`), in order to change the container
-    while it runs. Raises Conflict if an earlier release of pyswarm started it."""
+    """Return the service record of a standalone container (see `standalone_service`), for a caller that will change the
+    container without stopping it. Raises Conflict if the container is running and was started by an earlier release of
+    pyswarm."""
     if container.is_legacy:
         raise Conflict(
             f"container {container.name} was started by an earlier release of pyswarm, and cannot be changed "

@@ -26,7 +26,8 @@ _MODES = {
     "CgroupnsMode": ("cgroup namespace mode", "private|host"),
     "Isolation": ("isolation", "default"),
 }
-"""Docker's name for each mode, and a pattern of its valid values."""
+"""Maps each HostConfig field that selects a mode to its name in Docker's error messages and a regular expression for
+its valid values."""
 _CPU_SET = re.compile(r"(\d+(-\d+)?(,\d+(-\d+)?)*)?")
 
 

@@ -109,8 +109,9 @@ class Container:
 
     @property
     def is_legacy(self) -> bool:
-        """Return whether this is a standalone container that an earlier release started and that is still running. Its
-        writable layer then belongs to its task, not to the container."""
+        """Return whether this is a standalone container that an earlier release of pyswarm started and that is still
+        running. Such a container's writable layer is tied to its current task, so the layer would not survive a
+        replacement of that task."""
         return (
             self.service is not None
             and self.task is not None
@@ -217,8 +218,8 @@ def _image_without_digest(container: Container) -> str:
 
 
 def image_name(container: Container) -> str:
-    """Return the key to look the image up by. Once the container exists this is the image id, since the name may now
-    refer to a newer image."""
+    """Return the name or id by which to look up the container's image. Once the node has reported which image it used,
+    this is that image's id, because the name in the spec may since have been moved to a newer image."""
     made = container.status.image_id
     return f"sha256:{made}" if made else container.spec.container.image
 
@@ -280,7 +281,8 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
 
 
 def _names(container: Container, first: Iterable[str]) -> list[str]:
-    """Return `first` followed by the DNS names that every container has on a network."""
+    """Return the names in `first`, followed by the container's short id and host name, which are its default DNS names
+    on a network."""
     names = (*first, container.id[:12], container.spec.container.hostname)
     return list(dict.fromkeys(filter(None, names)))
 

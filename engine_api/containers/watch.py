@@ -23,7 +23,8 @@ STATUS_TIMEOUT = 10.0
 
 
 _FIELD_PATH = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
-"""Matches the field path that precedes Docker's own error text."""
+"""Matches the prefix `mounts[N]: ` in a mount error. It is removed, so that clients see only Docker's own error
+text."""
 
 
 class NotStarted(PyswarmError):

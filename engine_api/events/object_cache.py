@@ -38,7 +38,8 @@ class ObjectCache:
         self._networks = {network.id: network for network in await client.networks()}
 
     def mark_disconnected(self) -> None:
-        """Record that the leader was lost."""
+        """Record that the connection to the leader was lost, so that the next snapshot is checked for missed
+        changes."""
         self.disconnected, self._found = self.synced, set()
 
     def messages(self, event: EventMessage) -> list[Message]:

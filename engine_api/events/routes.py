@@ -29,8 +29,9 @@ events that this process recorded."""
 
 
 async def events(call: Call) -> web.StreamResponse:
-    """Stream events until `until`. With `since`, start with the past events that the leader and this process retain. A
-    client that has read the response headers misses no later event."""
+    """Handle `docker events`: stream events until the time in the `until` parameter, if given. With the `since`
+    parameter, start with the past events that the leader and this process retain. The response headers are sent only
+    after subscribing, so the client gets every event that happens after it has read them."""
     filters = checked(call.filters())
     known, since = call.request.app[KEY], _since(call)
     if 0 < call.timestamp("until") < since:

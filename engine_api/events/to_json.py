@@ -21,7 +21,8 @@ from pyswarm.status.tasks import wanted
 from pyswarm.validation.signals import signal_number
 
 Watched = Mapping[str, str]
-"""The attributes that an update event reports: `replicas` becomes `replicas.old` and `replicas.new`."""
+"""An object's attributes whose changes are reported in Docker's update events, by name. For example, a change of
+`replicas` is reported as `replicas.old` and `replicas.new`."""
 Message = dict[str, Any]
 NOUNS = ("service", "node", "network", "secret", "config")
 _STAGES = ("", "create", "start", "die")
@@ -256,7 +257,8 @@ def _steps(container: Container, stage: str, *, signalled: bool) -> Sequence[str
 def container_message(
     container: Container, action: str, time: float, extra: Mapping[str, str] | None = None
 ) -> Message:
-    """Build a container event. It starts with the legacy fields, which tools that watch containers still read."""
+    """Build a Docker event for a container. It includes the legacy top-level fields `status`, `id` and `from`, which
+    tools that watch containers still read."""
     image = container.spec.container.image.partition("@")[0]
     status = container.status
     ran = max(0, int((status.finished_at or time) - status.started_at))

@@ -23,5 +23,6 @@ def media_type(path: str, *, terminal: bool) -> str:
 
 
 def framed(stream: str, data: bytes) -> bytes:
-    """Frame a chunk of `stdout` or `stderr`, or a server `error`, at which clients stop reading."""
+    """Prefix `data` with the frame header for `stream`, which is "stdout", "stderr" or "error". An "error" frame
+    carries a server error, and makes clients stop reading."""
     return HEAD.pack(_STREAMS[stream], len(data)) + data

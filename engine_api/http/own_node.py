@@ -1,7 +1,8 @@
-"""Limits what the Docker socket shows to a global service's container to the containers of its own node.
+"""Supports a per-node view of the Docker socket: a task of a global service sees only the containers on its own node.
 
-A manager's socket shows the containers of the whole cluster. A log shipper or metrics agent runs as a global service
-and expects dockerd's view, or it would report every container once per node."""
+Normally, a manager's socket shows the containers of the whole cluster. But a log shipper or metrics agent, which runs
+as a global service, expects to see only local containers, as with dockerd. Otherwise every container would be reported
+once per node."""
 
 from __future__ import annotations
 

@@ -42,8 +42,8 @@ async def lines(
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
 ) -> AsyncGenerator[Line]:
-    """Run `work`, yielding `line(text)` for each progress message (unless it is None), then the `last` lines for its
-    result."""
+    """Run `work`, and yield its progress as JSON lines. `line` converts each progress message to a line, or returns
+    None to skip it. When `work` is done, `last` converts its result to the final lines."""
     pending: asyncio.Queue[str | None] = asyncio.Queue()
     async with run_concurrently(work(pending.put_nowait)) as (working,):
         working.add_done_callback(lambda _: pending.put_nowait(None))
@@ -61,8 +61,9 @@ async def stream(
     *,
     send_headers: bool = False,
 ) -> web.StreamResponse:
-    """Stream JSON lines. A failure before the first line is a normal error response, unless `send_headers` sends the
-    headers first; a later failure becomes the last line. `reword` rewrites error messages for the client."""
+    """Stream `entries` to the client as JSON lines. A failure before the response headers are sent becomes a normal
+    error response, and a later failure is reported in the last line. The headers are sent with the first line or, with
+    `send_headers`, immediately. `reword` rewrites error messages for the client."""
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
     if send_headers:
         await response.prepare(call.request)

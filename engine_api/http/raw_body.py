@@ -1,7 +1,8 @@
-"""Captures a request body as it arrives on the connection, so that another program can read the rest directly.
+"""Lets another process take over reading an upload directly from the client's connection.
 
-The HTTP server has already read part of the body when a handler starts, and does not expose where in a chunk it
-stopped. The raw bytes of an upload are therefore recorded until then."""
+When a handler starts, the HTTP server has already read part of the body, and does not expose where in the chunked
+encoding it stopped. The raw bytes of each upload are therefore recorded as they arrive. The other process gets the
+recorded bytes first, and reads the rest from the socket."""
 
 from __future__ import annotations
 
@@ -12,8 +13,8 @@ from contextlib import contextmanager
 from aiohttp import hdrs, web
 
 MAX_RECORDED = 4 << 20
-"""The maximum number of bytes of an upload that are recorded. The HTTP server stops reading at a fraction of this while
-no handler reads the body."""
+"""The maximum number of bytes of an upload that are recorded. This is ample, because the HTTP server buffers much less
+before it pauses and waits for a handler to read the body."""
 _UPLOAD = b"PUT "
 _LENT = web.RequestKey("lent", bool)
 

@@ -32,7 +32,7 @@ _FALSE_VALUES = ("", "0", "no", "false", "none")
 
 Pairs = tuple[tuple[str, str], ...]
 CLIENT = web.RequestKey("client", Client)
-"""The key under which a request stores the control API client that acts as its sender."""
+"""The key under which an aiohttp request stores its control API client, which acts as the user who sent the request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,8 @@ class Backend:
     """The resources that handlers use to answer requests."""
 
     client: Client
-    """Client of this manager's control API. Any manager can answer, and checks the caller's roles there."""
+    """The client for this manager's control API. The manager can answer whether or not it is the leader, and the
+    control API checks the caller's roles."""
     config: NodeConfig
     clock: Clock
     locked: bool = False

@@ -58,8 +58,9 @@ class Connection:
     def __init__(
         self, request: web.Request, *, terminal: bool, wanted: Collection[str] = ("stdout", "stderr")
     ) -> None:
-        """Send the response headers, so any validation must happen first. With a `terminal` the output is raw;
-        otherwise it is framed. Only the `wanted` streams are sent."""
+        """Hijack the connection and send the response headers. Validate the request first, because no error response is
+        possible afterwards. With a `terminal` the output is raw; otherwise it is multiplexed in frames. Only the
+        `wanted` streams are sent."""
         self._terminal = terminal
         self._wanted = wanted
         self._reader, self._writer = hijack(request)

@@ -28,8 +28,9 @@ _IDLE = ("/sbin/docker-init", "-P")
 
 @asynccontextmanager
 async def joined(client: Client, request: BuildImage) -> AsyncGenerator[BuildImage]:
-    """Yield the build request with its `--network` resolved for this manager's node. The result is valid only within
-    the context. Raises NotFound for an unknown network or container."""
+    """Yield the build request, rewritten so that its steps join the network given with `--network`. For a user-defined
+    network, an idle container runs on that network until the `async with` block ends, and the steps share its network
+    namespace. Raises NotFound for an unknown network or container."""
     if request.network in _BUILTIN_MODES:
         yield request
         return

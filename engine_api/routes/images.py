@@ -73,7 +73,8 @@ def _summary(found: Image) -> Image:
 
 
 async def _name(call: Call) -> str:
-    """Resolve the image named in the path. Shorter id prefixes are accepted here than in a service spec."""
+    """Return the image name in the URL path. If it is a short prefix (up to 11 digits) of exactly one local image's id,
+    and no local image has that name, return the full id instead."""
     name = call.part("name")
     if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await local_tags(
         call, short[1]

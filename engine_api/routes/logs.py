@@ -45,10 +45,14 @@ BUFFER_SIZE = 64 * 1024
 async def stream(
     call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False, details: str = ""
 ) -> web.StreamResponse:
-    """Stream logs. A short log without `follow` is sent together with the headers, as dockerd does, because some
-    clients do not wait for more. Read errors are reported at the end, since clients stop at an error. With `runs`, the
-    tasks are the successive runs of one standalone container: a line then never continues from one task to the next,
-    and `details` describes that container."""
+    """Stream logs to the client.
+
+    A short log without `follow` is sent together with the headers, as dockerd does, because some clients do not wait
+    for more data. Errors in reading the logs are reported at the end, because clients stop reading at an error.
+
+    `runs` means that the tasks are the successive runs of one standalone container. In that case, a line never
+    continues from one task to the next, and `details` is the text that `docker logs --details` shows for the
+    container."""
     kind = media_type(call.request.path, terminal=tty)
     response = await start_stream(call, kind) if wanted.follow else None
     warnings: list[str] = []
@@ -101,7 +105,8 @@ async def _output_chunks(
 
 
 class Lines:
-    """Assembles whole lines and frames them, ignoring timestamps. See `pyswarm.client.whole_lines`."""
+    """Joins log fragments into whole lines, and wraps them in Docker's stream frames unless the container has a
+    terminal. Timestamps are left out. See `pyswarm.client.whole_lines`."""
 
     def __init__(self, tty: bool) -> None:
         self._tty = tty

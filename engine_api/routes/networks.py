@@ -48,8 +48,8 @@ async def ls(call: Call) -> web.Response:
 
 
 def _as_docker_network(network: Network, scope: str = "local") -> Network:
-    """Return the network as Docker's clients expect it. The default network spans the cluster, but is presented as the
-    default bridge."""
+    """Return the network as Docker's clients expect it. Only pyswarm's default network is changed: although it spans
+    the cluster, it is presented as Docker's default bridge network."""
     if network.spec.name != DEFAULT_NETWORK:
         return network
     driver = Driver(name="bridge", options={"com.docker.network.bridge.default_bridge": "true"})

@@ -83,8 +83,8 @@ async def unlock(call: Call) -> web.Response:
 
 
 async def join(call: Call) -> web.Response:
-    """Refuse `docker swarm join`. While the node is in a swarm, the status is 503, as in Docker. A node that has left
-    its swarm can only start a new one."""
+    """Refuse `docker swarm join`, which is not supported. The status is 503, as in Docker, while the node is in a
+    swarm. After `docker swarm leave` it is 501, because the node can then only start a new swarm."""
     return error_response(501, JOIN) if await has_left(call) else error_response(503, ALREADY_IN_SWARM)
 
 
@@ -102,8 +102,9 @@ async def has_left(call: Call) -> bool:
 
 
 async def leave(call: Call) -> web.Response:
-    """On a node created with `init --docker-swarm`, delete everything that belongs to the swarm. Standalone containers
-    remain, as does the underlying cluster."""
+    """Handle `docker swarm leave`, which is allowed only on a single node created with `pyswarm init --docker-swarm`.
+    It deletes the swarm's objects and records that the node has left, so that Docker's clients see no swarm. The
+    pyswarm cluster itself keeps running, and standalone containers remain."""
     if not call.backend.config.docker_swarm:
         return error_response(501, LEAVE)
     if await has_left(call):
@@ -144,13 +145,15 @@ async def _set_node_spec(client: Client, spec: NodeSpec) -> None:
 
 
 async def _is_alone(call: Call) -> bool:
-    """Return whether Docker's clients may reinitialize this swarm."""
+    """Return whether Docker's clients may reinitialize this swarm: it must have a single node, which was created with
+    `pyswarm init --docker-swarm`."""
     return call.backend.config.docker_swarm and len(await call.client.nodes()) == 1
 
 
 async def init(call: Call) -> web.Response:
-    """Start a new swarm with the given settings, keeping the node's addresses and ports. ForceNewCluster only rotates
-    the tokens, since the single manager already has quorum."""
+    """Handle `docker swarm init` after `docker swarm leave`: start a new swarm with the given settings, keeping the
+    node's addresses and ports. On a node that has not left, `--force-new-cluster` only rotates the join tokens, since
+    the single manager already has quorum."""
     body = as_object(await call.body(), "body")
     if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
         return error_response(503, ALREADY_IN_SWARM)

@@ -86,8 +86,8 @@ async def info(call: Call) -> web.Response:
 
 
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
-    """Return the container counts. The managers count tasks, but a standalone container counts once however often it
-    has run."""
+    """Return the container counts for `docker info`. They are derived from the managers' task counts. A standalone
+    container has one task for each time that it has run, so the counts are corrected to include it only once."""
     standalone = [
         ("service", service.id) for service in await call.client.services() if service.spec.standalone
     ]

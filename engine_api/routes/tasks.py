@@ -57,8 +57,8 @@ async def _task_renderer(call: Call) -> Callable[[Iterable[Task]], Iterable[Json
 
 
 def _is_standalone(task: Task, service: Service | None) -> bool:
-    """Return whether the task belongs to a standalone container. If the container was removed, only the task's layer
-    shows this."""
+    """Return whether the task belongs to a standalone container. After the container's removal there is no `service` to
+    check, but the task's `layer` field, which is set only for standalone containers, still identifies it."""
     return is_standalone(task) or (service is not None and bool(service.spec.standalone))
 
 

@@ -46,7 +46,7 @@ async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> d
 
 
 async def ls(call: Call) -> web.Response:
-    """List the cluster's volumes and this node's other volumes."""
+    """List the volumes that have a record in the cluster, and the volumes on this node that have none."""
     client, pairs = call.client, call.filters()
     found = await _records(client, pairs)
     known = {volume.spec.name for volume in await client.volumes()} if pairs else set(found)

@@ -1,8 +1,9 @@
 """Field-level helpers that write the Engine API's JSON as Go does, and parse it strictly.
 
-Any problem in a document is raised as Invalid, naming the field. `go_struct` omits what Go's `omitempty` omits. A table
-of (attribute, name) pairs describes fields in both directions: `written` produces their JSON, and `read` the arguments
-of the dataclass. `read_extras` parses pyswarm's own fields, which a client may not know."""
+Any problem in a document is raised as Invalid, naming the field. `go_struct` omits the fields that Go's `omitempty`
+omits. One table of (dataclass attribute, JSON name) pairs serves both directions: `written` converts a dataclass to
+JSON fields, and `read` converts JSON fields to the dataclass's keyword arguments. `read_extras` parses pyswarm's
+extension fields, which a client may not know."""
 
 from __future__ import annotations
 
@@ -51,7 +52,8 @@ def go_struct(
     maybe: Mapping[str, Any] | None = None,
     last: Mapping[str, Any] | None = None,
 ) -> Struct:
-    """Build a struct from the fields in `always`, then the non-empty fields of `maybe`, then `last`."""
+    """Build the JSON object for the Go type `go_type`. It has all fields of `always`, then the non-empty fields of
+    `maybe` (Go's `omitempty`), then all fields of `last`."""
     kept = {name: value for name, value in (maybe or {}).items() if present(value)}
     zero = {name: value for name, value in (maybe or {}).items() if name not in kept}
     return Struct({**always, **kept, **(last or {})}, zero, go_type)
@@ -318,7 +320,8 @@ def as_driver(value: object, where: str) -> Driver | None:
 
 
 def keep_pointers(struct: Struct, values: Mapping[str, Any]) -> Struct:
-    """Keep the fields that are pointers in Go, which are present whenever they are not nil, even if false or zero."""
+    """Return `struct` with the omitted fields in `values` restored, except those whose value is None. These fields are
+    pointers in Go, so `omitempty` omits them only when they are nil, and not when they are false or zero."""
     kept = dict(struct)
     zero = dict(struct.zero)
     for name, value in values.items():

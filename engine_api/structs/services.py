@@ -190,8 +190,8 @@ def _read_endpoint(value: object, base: EndpointSpec, where: str) -> EndpointSpe
 
 
 _TOP_LEVEL_NETWORKS = {"Networks": "beside"}
-"""The key in `ServiceSpec.asked` that records that the client put the networks next to the task template instead of
-inside it, as old clients do. They expect to read them back in the same place."""
+"""The entry in `ServiceSpec.asked` (the stored details of a client's request) for a client that put `Networks` next to
+`TaskTemplate` instead of inside it. Old clients do this, and expect to read the networks back in the same place."""
 
 
 def _stored_request(spec: ServiceSpec) -> Json:
@@ -201,8 +201,8 @@ def _stored_request(spec: ServiceSpec) -> Json:
 
 
 def _image(spec: ServiceSpec) -> str:
-    """Return the image name to show. An image given without a tag is shown that way, because clients compare it,
-    although it is stored with tag and digest."""
+    """Return the image name to show to clients. The spec stores the image with a tag and a digest. If the client gave
+    the name without a tag, that original name is shown, because clients compare it with what they sent."""
     image, requested = spec.task.container.image, _stored_request(spec).get("Image", "")
     return requested if requested and image.partition("@")[0] in (requested, tagged(requested)) else image
 
@@ -252,8 +252,9 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
 
 
 def _without_defaults(body: Json, full: Json, plain: Json) -> Json:
-    """Strip the values that are in the body only because the client read the service with `insertDefaults`. Written
-    back, they would count as a change and needlessly replace tasks."""
+    """Remove from an update's `body` the values that are there only because the client read the service with
+    `insertDefaults`. If they were stored, they would count as a change and needlessly replace tasks. `full` and `plain`
+    are the JSON of the current spec with and without those defaults."""
     kept: dict[str, Any] = {}
     for name, value in body.items():
         if name in full and name not in plain and value == full[name]:

@@ -122,8 +122,9 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
 
 
 def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
-    """Return the parts of `GET /info` that apply to a cluster. `own` is the connected manager's node. For a machine
-    without a reachable manager, `state` is inactive, locked, or active (a worker)."""
+    """Return the parts of `GET /info` that apply to a cluster. `own` is the node of the manager that answered. `state`
+    is Docker's `LocalNodeState`. On a machine that cannot reach a manager, it is "inactive", "locked" or, for a worker,
+    "active"."""
     description = own.description if own else NodeDescription()
     swarm = Struct(
         {
@@ -215,7 +216,8 @@ def _raft(body: Json, old: RaftSettings) -> RaftSettings:
 
 
 def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
-    """Parse the body of `POST /swarm/init` for an existing cluster. Raises Invalid."""
+    """Parse the body of `POST /swarm/init` into the spec that replaces the cluster's current one (`present`), for a
+    node that starts a new swarm after `docker swarm leave`. Raises Invalid."""
     request = as_object(body, "body")
     spec = as_object(request.get("Spec"), "Spec")
     pools = as_texts(request.get("DefaultAddrPool"), "DefaultAddrPool")

@@ -247,8 +247,8 @@ def read_attachments(
 
 
 def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) -> Struct:
-    """Convert a task spec to the Engine API's TaskSpec. `defaults` fills in unset values. With `restart`, the default
-    restart policy is shown too."""
+    """Convert a task spec to the Engine API's TaskSpec. `defaults` fills in all unset values with their defaults.
+    `restart` includes the restart policy even if it is the default one, which is otherwise omitted."""
     container = container_spec(spec.container)
     if defaults:
         container = _with_defaults(container)

@@ -1,7 +1,14 @@
-"""Certificates for the cluster's domains.
+"""Obtains and renews the TLS certificates for the domains at which the nodes' reverse proxies serve services.
 
-Without I/O: `sources` (which hosts need one, and from where), `schedule` (renewal times and back-off), `reconciler`
-(opens an order when one is due), `served` (what the proxies get) and `status` (what users see).
+A certificate comes from an ACME CA such as Let's Encrypt, from the cluster's own CA, or from a user's secret. An
+*order* is one attempt to obtain it.
 
-With I/O, on the leader: `worker` carries out the open orders, through `pem` for the cluster CA and for secrets, and
-through `acme_order`, `challenges` and `acme_client` for an ACME CA."""
+These modules do no I/O:
+- `sources` decides which hosts need a certificate, and where it comes from.
+- `schedule` computes renewal times and the back-off after failures.
+- `reconciler` opens an order when a certificate is due.
+- `served` selects the certificates and challenges for the proxies.
+- `status` computes the status that users see.
+
+`worker` runs on the leader and carries out the open orders. It uses `pem` for the cluster CA and for secrets, and
+`acme_order`, `challenges` and `acme_client` for an ACME CA."""

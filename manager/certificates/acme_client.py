@@ -51,7 +51,8 @@ class Order:
 
 
 class _NewOrder(messages.NewOrder):
-    """Adds `replaces`, which marks an order as a renewal and exempts it from rate limits (RFC 9773)."""
+    """An ACME new-order request with the additional field `replaces`, which marks the order as a renewal and exempts it
+    from rate limits (RFC 9773)."""
 
     replaces: str = field("replaces", omitempty=True)
 
@@ -101,7 +102,8 @@ class AcmeClient:
         )
 
     def place(self, host: str, replaces: str) -> str:
-        """Place an order and return its URL. `replaces` is the chain that it renews, or ""."""
+        """Order a certificate for the host, and return the order's URL. For a renewal, `replaces` is the current
+        certificate chain; otherwise it is ""."""
         with self._request():
             identifier = messages.Identifier(typ=messages.IDENTIFIER_FQDN, value=host)
             order = _NewOrder(identifiers=[identifier], profile=self._settings.profile)
@@ -128,7 +130,8 @@ class AcmeClient:
             )
 
     def challenges(self, order: Order, kind: ChallengeKind) -> list[Challenge]:
-        """Return the challenges that the order still needs. Raises AttemptFailed for one that has failed."""
+        """Return the ACME challenges that must still be completed for the order. Raises AttemptFailed if one of the
+        order's challenges has failed."""
         found: list[Challenge] = []
         with self._request():
             for url in order.authorizations:

@@ -31,7 +31,8 @@ STEP_TIMEOUT = 600.0
 POLL = (0.25, 10.0)
 """The first and the longest pause between two polls of an order, in seconds."""
 OUTAGE_PAUSES = (1.0, 3.0)
-"""Seconds before a request about a placed order is repeated, so that a short outage does not waste the order."""
+"""The pauses, in seconds, before each retry of a request while the CA is unreachable. The retries keep a short outage
+from failing an order that has already been placed."""
 
 
 class Progress(Protocol):
@@ -54,7 +55,8 @@ class AcmeOrder:
     order: CertificateOrder
 
     async def complete(self, replaces: str) -> bytes:
-        """Return the chain and the key in PEM. `replaces` is the chain that is being renewed. Raises AttemptFailed."""
+        """Take the ACME order through its remaining steps, and return the new certificate chain and its private key in
+        PEM. For a renewal, `replaces` is the current chain. Raises AttemptFailed."""
         if not self.order.url:
             url = await asyncio.to_thread(self.client.place, self.host, replaces)
             await self._save(replace(self.order, url=url, key=pki.new_key()))

@@ -59,8 +59,8 @@ def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:
 async def until_served(
     controller: Controller, reports: Mapping[str, ProxyReport], tokens: Collection[str]
 ) -> None:
-    """Wait until every working proxy answers the challenges, since the CA may ask any node. Raises AttemptFailed if
-    none does."""
+    """Wait until every working reverse proxy serves the HTTP-01 challenges with these tokens, since the CA may connect
+    to any node. After `PROXY_WAIT` seconds one proxy is enough. Raises AttemptFailed if no proxy serves them."""
 
     def serves(node_id: str) -> bool:
         return node_id in reports and set(tokens) <= set(reports[node_id].challenges)
@@ -98,8 +98,9 @@ async def resolve(host: str) -> list[str]:
 
 
 def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | None:
-    """Return why the CA may not reach the nodes at the host's addresses. An address that is not a node's is only a
-    hint, because NAT or a load balancer may forward it."""
+    """Check whether the `addresses` that the host resolves to belong to the cluster's nodes, and return the problem if
+    there are no addresses or one is not a node's. The second problem is only a possible reason why the CA cannot reach
+    the nodes, because NAT or a load balancer may forward that address to them."""
     if not addresses:
         return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
     own = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
@@ -112,8 +113,9 @@ def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | Non
 
 @asynccontextmanager
 async def published(settings: AcmeSettings, host: str, values: Sequence[str]) -> AsyncGenerator[None]:
-    """Keep the host's TXT records published while the block runs. If the block is cancelled they stay, because the next
-    leader may be continuing the order."""
+    """Publish the TXT records of the host's DNS-01 challenges while the `async with` block runs, and remove them
+    afterwards. If the block is cancelled, the records are not removed, because the next leader may be continuing the
+    order."""
     name = f"_acme-challenge.{host.removeprefix('*.')}."
 
     async def clean_up() -> None:

@@ -1,7 +1,9 @@
-"""X.509 for domains: checks a chain and its key, and signs with the cluster CA.
+"""X.509 operations for the domains' certificates: validates a chain with its key, and issues certificates from the
+cluster CA.
 
-The cluster CA is separate from the nodes' CA, so a browser that trusts it does not trust the nodes'
-certificates, and a domain's key gives no access to the cluster."""
+The *cluster CA* signs only domains' certificates. It is separate from the root CA that signs the nodes' certificates. A
+browser that trusts the cluster CA therefore does not trust the nodes' certificates, and a domain's key gives no access
+to the cluster."""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ from pyswarm.status.domains import utc
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"
-"""The id of the cluster CA's `Issuer`."""
+"""The id of the `Issuer` record that stores the cluster CA, which is the built-in CA for domains' certificates."""
 LIFETIME = 90 * DAY
 """Seconds for which a certificate from the cluster CA is valid."""
 _PEM = serialization.Encoding.PEM

@@ -1,4 +1,5 @@
-"""Keeps one certificate record per HTTPS host, and opens an order in it when a certificate is due. Does no I/O."""
+"""Keeps one `Certificate` record per HTTPS host. When the host needs a new certificate, this reconciler adds an order
+to the record, which `manager.certificates.worker` then carries out. Does no I/O."""
 
 from __future__ import annotations
 
@@ -11,12 +12,13 @@ from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cl
 from pyswarm.specs import Route
 
 _KEY: Key = ("certificates", "")
-"""All hosts are planned together, because they share the CA's limits."""
+"""This reconciler's only work key (the unit of work that the control loop queues). All hosts are reconciled together,
+because they share the CA's rate limits."""
 MAX_OPEN_ORDERS = 4
 """The most ACME orders that are open at a time."""
 PACE_ORDERS, PACE_PERIOD = 250, 3 * schedule.HOUR
-"""At most this many hosts are ordered from Let's Encrypt per period. Its limit is 300 orders; the rest is for
-retries."""
+"""Certificates for at most `PACE_ORDERS` hosts are ordered from Let's Encrypt in `PACE_PERIOD` seconds. Let's Encrypt
+allows 300 orders in that time; the remainder is reserved for retries."""
 
 
 class CertificateReconciler:
@@ -61,8 +63,9 @@ def _routes(service: Service | None) -> tuple[Route, ...]:
 
 
 def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:
-    """Return the record of a host that a route needs. If the settings or secrets behind it (`inputs`) have changed,
-    the current attempt and its back-off are dropped."""
+    """Return the host's certificate record, marked as in use by a route. `inputs` is a digest of the settings and
+    secrets from which the certificate is obtained. If that digest has changed, the open order and the back-off after
+    failures are dropped."""
     if record.inputs == inputs:
         return replace(record, unused=False) if record.unused else record
     return replace(
@@ -80,8 +83,9 @@ def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Cert
 
 
 def _worth_keeping(record: Certificate, now: float) -> bool:
-    """Return whether to keep a record that no route needs. An ACME CA limits how often a name is ordered, so its
-    certificate and its back-off are kept for a later deploy."""
+    """Return whether to keep the certificate record of a host that no route uses any more. An ACME CA limits how often
+    a name can be ordered, so the record is kept for a later deploy until both its certificate and its back-off have
+    expired."""
     return record.source.kind == "acme" and _kept_until(record) > now
 
 
@@ -90,7 +94,9 @@ def _kept_until(record: Certificate) -> float:
 
 
 def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> dict[str, Certificate]:
-    """Return the records that get an order now, and set the timer for the others. Renewals come first, by expiry."""
+    """Open an order in each certificate record that is due, as far as the limits on ACME orders allow, and return those
+    records. For records that are due later, schedule a wake-up in `plan`. Renewals take priority over first
+    certificates, and the earliest expiry comes first."""
     from_acme = [each for each in records.values() if each.source.kind == "acme"]
     running = sum(each.order is not None for each in from_acme)
     recent = [each.ordered_at for each in from_acme if each.ordered_at + PACE_PERIOD > now]

@@ -51,14 +51,16 @@ def due_at(certificate: Certificate) -> float | None:
 
 
 def renewal_time(not_before: float, not_after: float) -> float:
-    """Return the time at which a third of the lifetime is left, or half of one under ten days."""
+    """Return the time at which to renew a certificate: when a third of its lifetime is left. A certificate that is
+    valid for less than ten days is renewed when half is left."""
     lifetime = not_after - not_before
     return not_after - lifetime / (3 if lifetime >= 10 * DAY else 2)
 
 
 def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float) -> Certificate:
-    """Return the record with a new certificate. It is used for at least a third of its remaining lifetime, so that one
-    that the CA has backdated is not renewed immediately, again and again."""
+    """Return the record updated with the newly issued certificate and its renewal time. The renewal is not scheduled
+    before a third of the remaining lifetime has passed. Otherwise a certificate that the CA has backdated would be
+    renewed immediately, in an endless loop."""
     renew_at = max(renewal_time(new.not_before, new.not_after), now + (new.not_after - now) / 3)
     return replace(
         certificate,
@@ -79,8 +81,11 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
 
 
 def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Certificate:
-    """Return the record after a failed attempt. The current certificate, if any, stays in use. Unless the CA refused
-    the order, the next attempt continues it: the CA may have issued the certificate already, and limits repeats."""
+    """Return the record updated after a failed attempt to get a certificate, with the time of the next attempt. The
+    current certificate, if any, stays in use.
+
+    After a failure that does not count against the CA's rate limits, such as an outage, the next attempt resumes the
+    same order. The CA may already have issued the certificate, and it limits the number of duplicates."""
     reason = started(failure.reason, certificate.reason, now)
     assert reason is not None
     failures, interrupted = certificate.failures, None
@@ -99,8 +104,9 @@ def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Cert
 
 
 def with_suggested_renewal(certificate: Certificate, renew_at: float | None, now: float) -> Certificate:
-    """Return the record with the renewal time that the CA suggests (RFC 9773), if it suggests one. The CA can bring a
-    renewal forward, as before a revocation, but not put it off beyond the last sixth of the lifetime."""
+    """Return the record with the renewal time that the CA suggests (RFC 9773), if it suggests one. The CA may move the
+    renewal to any earlier time, for example before it revokes the certificate. It may postpone the renewal only until a
+    sixth of the certificate's lifetime is left."""
     if renew_at is not None and certificate.renew_at:
         latest = certificate.not_after - (certificate.not_after - certificate.not_before) / 6
         certificate = replace(certificate, renew_at=min(renew_at, latest))

@@ -12,18 +12,20 @@ from pyswarm.transport.wire import to_bytes
 
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"
 _LOCAL = ("localhost", "internal")
-"""Names that use the cluster CA unless a route asks for `acme`."""
+"""The top-level domains whose hosts get their certificates from the cluster's own CA, unless a route sets `tls` to
+`acme`."""
 _NOT_PUBLIC = (
     *("local", "localdomain", "lan", "home", "corp", "arpa", "alt", "test", "invalid"),
     *("example", "example.com", "example.net", "example.org"),
 )
-"""Further names that a public CA does not sign, but a private one may."""
+"""Domains, in addition to `_LOCAL`, for which a public CA does not issue certificates, although a private ACME CA
+may."""
 _PRECEDENCE: tuple[TlsMode, ...] = ("secret", "acme", "cluster", "auto")
 """If routes of one host have different `tls` modes, the first of these wins."""
 
 
 def routes(view: View) -> Iterator[tuple[Service, Route]]:
-    """Yield every route in the cluster, with its service."""
+    """Yield every reverse proxy route (an entry of `x-pyswarm.domains`) in the cluster, with its service."""
     return (
         (s, route) for s in view.services_with_domains() if not s.pending_delete for route in s.spec.domains
     )

@@ -1,4 +1,5 @@
-"""The status of each route: its certificate, its tasks, and the proxies that serve it. Does no I/O."""
+"""Computes the status of each reverse proxy route (an entry of `x-pyswarm.domains`) from its certificate, its service's
+tasks, and the reports of the nodes' proxies. Does no I/O."""
 
 from __future__ import annotations
 
@@ -19,8 +20,9 @@ from pyswarm.status.reasons import reason
 from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 EXPIRY_WARNING = 21 * schedule.DAY
-"""Seconds before expiry from which a certificate gets a warning, or a seventh of its lifetime if that is less. Renewal
-starts earlier, so the warning means that renewal is failing, or that the certificate comes from a secret."""
+"""A certificate gets a warning when it expires within this many seconds, or within a seventh of its lifetime if that is
+shorter. Automatic renewal starts earlier, so the warning means either that renewal is failing, or that the certificate
+comes from a secret and is not renewed automatically."""
 _SEVERITY: tuple[DomainState, ...] = ("failed", "pending", "warning", "idle")
 _Finding = tuple[DomainState, Reason]
 
@@ -54,7 +56,8 @@ def _affects(problem: Reason, route: Route) -> bool:
 
 
 def _blocks(problem: Reason, route: Route) -> bool:
-    """Return whether the problem keeps a proxy from serving a route that it has."""
+    """Return whether a problem that a proxy has reported stops it from serving this route: another process holds the
+    route's port, or the route's passwords are invalid."""
     if problem.code == Code.PROXY_PORT_HELD:
         return problem.argument("port") == str(HTTP_PORT if route.tls == "off" else HTTPS_PORT)
     return problem.code == Code.PROXY_PASSWORDS_INVALID and _affects(problem, route)
@@ -113,8 +116,9 @@ class _Proxies:
             yield "pending", reason(Code.PROXY_PENDING)
 
     def _other_owner(self, service: Service, route: Route) -> Service | None:
-        """Return another service that gets the route's requests and will keep them. That happens when an automatic
-        rollback restores an address which the other service has taken in the meantime."""
+        """Return another service that also declares this route's host and path, and to which the proxies send the
+        route's requests; None if there is none. Such a clash arises when an automatic rollback restores a route that
+        the other service has taken in the meantime."""
         for each in self.traffic.get((route.host, route.path), ()):
             other = self._view.get(Service, each.service_id) if each.service_id != service.id else None
             if (

@@ -1,4 +1,5 @@
-"""Carries out the orders that the reconciler has opened, while this manager is the leader."""
+"""Obtains certificates while this manager is the leader, by carrying out the orders that the certificate reconciler has
+opened in the `Certificate` records."""
 
 from __future__ import annotations
 
@@ -35,8 +36,8 @@ log = logging.getLogger(__name__)
 STORE_RETRY_DELAY = 1.0
 """Seconds before a job starts again after the store has failed."""
 _Job = tuple[str, str, float]
-"""Identifies one piece of work: the host, `Certificate.inputs`, and when its order started (0 when the work is to ask
-the CA for a renewal time)."""
+"""Identifies one job of the worker as (host, `Certificate.inputs`, start time of the order). The start time is 0 for a
+job that only asks the CA when to renew."""
 
 
 def _job(record: Certificate) -> _Job:
@@ -90,7 +91,8 @@ class CertificateWorker:
             await asyncio.sleep(STORE_RETRY_DELAY)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
-        """Apply `change` to the stored record and the time, unless this work has been superseded."""
+        """Replace the stored certificate record with `change(stored record, current time)`. Does nothing if the stored
+        record is gone, or its order or inputs are no longer those of `record`."""
 
         def write(tx: Transaction) -> None:
             current = tx.view.get(Certificate, record.id)

@@ -58,8 +58,7 @@ class _NodeState:
     proxy: bool
     """Whether the node runs a proxy, and so has the proxy table."""
     successors: dict[str, Task]
-    """The ids of the replacement tasks for which the node runs a preflight check (pulling images and checking
-    mounts)."""
+    """The replacement tasks, by id, for which the node runs a preflight check (pulling images and checking mounts)."""
 
 
 def assignments_for(view: View, node_id: str) -> Assignments:
@@ -186,8 +185,8 @@ def _removed_ids(before: Mapping[str, object], current: Mapping[str, object]) ->
 
 
 def same_for_agent(one: Task, other: Task) -> bool:
-    """Return whether two versions of a task are the same to its agent. The agent's own status, and fields that only
-    managers read, are ignored."""
+    """Return whether two versions of a task are equal in all fields that its agent acts on. The status, which the agent
+    itself reports, and fields that only managers read are ignored."""
     return one is other or (
         one.desired_state == other.desired_state
         and one.spec == other.spec
@@ -211,10 +210,11 @@ def _same_for_node(one: Task, other: Task) -> bool:
 
 
 class Tracker:
-    """Tracks what each connected node has been sent.
+    """Tracks the assignments that each connected node has been sent, in order to send it only the differences.
 
-    Call `changed` with each committed change, before or after the view shows it. `collect` then returns each node's
-    delta for all changes since its last call. A node is tracked from `open` to `close`."""
+    Call `changed` with each committed change; it does not matter whether the in-memory state (`View`) includes that
+    change yet. `collect` returns each node's delta for all changes since the previous `collect`. A node is tracked from
+    `open` to `close`."""
 
     def __init__(self) -> None:
         self._sent: dict[str, _NodeState] = {}
@@ -371,7 +371,8 @@ class Tracker:
                 deltas[node_id] = replace(delta, proxy=change)
 
     def _note_moved_nodes(self, view: View, tables: Tables) -> None:
-        """Mark the tasks of nodes whose VXLAN endpoint has changed."""
+        """Queue the table entries of a node's tasks for recomputation if the node's VXLAN endpoint address has
+        changed."""
         for node_id in self._moved_nodes:
             for task in view.tasks_of_node(node_id):
                 self._note_member(task)

@@ -1,7 +1,8 @@
-"""Carries logs, exec and node commands between managers and agents, over the agents' own connections.
+"""Carries logs, exec and node commands between managers and agents, over connections that the agents open.
 
-An agent may be behind NAT, so managers never dial it. It listens for stream requests (*demands*, `Dispatcher.Listen`)
-and opens one `Dispatcher.Answer` stream for each. This module joins the two ends with a pair of bounded queues."""
+An agent may be behind NAT, so managers never connect to it. Instead, the agent calls `Dispatcher.Listen` to receive
+requests (`Demand` messages), and opens one `Dispatcher.Answer` stream for each request. This module connects the
+requester to that stream with a pair of bounded queues."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Relays the Docker socket of containers on workers to the leader's Engine API.
+"""Lets containers on workers use the Docker socket, by relaying their connections to the leader's Engine API.
 
-That socket gives full control of the cluster, and root on the worker can use it just as its containers can. A worker is
-therefore admitted only while it has the label `pyswarm.status.docker_socket.NODE_LABEL` and runs a task that mounts the
-socket."""
+The socket gives full control of the cluster, and the worker's root user can use it just as the containers can. A
+worker's connections are therefore accepted only while the node has the label `pyswarm.docker-socket=true` and runs a
+task that mounts the socket."""
 
 from __future__ import annotations
 

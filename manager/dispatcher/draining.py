@@ -1,10 +1,12 @@
 """Connection draining: determines when a stopping task can expect no more requests.
 
-The commit that stops a task also removes it from all network tables (DNS and load balancing), but each node applies its
-tables with some delay, and a request sent in that time would fail. Nodes whose tables lose such a task are therefore
-asked to acknowledge the change. After the last acknowledgement, the task's node is told to stop waiting.
+The commit that stops a task also removes it from all network tables (DNS and load balancing). Each node applies that
+change with some delay, and its requests to the task would fail if the container had already stopped. The task's agent
+therefore waits before it stops the container, and the nodes that routed to the task are asked to acknowledge the
+change. After the last acknowledgement, the agent is told that it can stop the container.
 
-Does no I/O. A new leader loses this state, which is harmless, because the agent waits only for a limited time."""
+Does no I/O. The pending acknowledgements are lost in a leader change, which is harmless, because the agent waits only
+for a limited time."""
 
 from __future__ import annotations
 
@@ -35,9 +37,11 @@ class ConnectionDraining:
     def begin(
         self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], disconnected: Iterable[str]
     ) -> Mapping[str, Assignments]:
-        """Return the assignment changes to send for a commit, with a request to acknowledge them wherever the commit
-        stops a task. `disconnected` are disconnected nodes that may still route to the task; when they will apply the
-        change is unknown."""
+        """Start draining the tasks that a commit stops. Returns `deltas`, the assignment updates by node id, with a
+        request for an acknowledgement added for each other node that routes to such a task.
+
+        `disconnected` are the ids of nodes that are not connected but may still route to the task. The drain waits for
+        them too, because it is unknown when they will apply the change."""
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)
@@ -64,8 +68,8 @@ class ConnectionDraining:
         return notices
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
-        """Record that the node has applied the network tables with version `number`. Returns the tasks that no longer
-        get traffic, by node id."""
+        """Record that the node has applied all table changes up to the sequence number `number`. Returns the ids of the
+        stopping tasks to which no node sends traffic any more, grouped by the id of the node that runs them."""
         for drain in self._draining.values():
             if drain.number <= number:
                 drain.waiting.discard(node_id)

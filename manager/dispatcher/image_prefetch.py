@@ -71,7 +71,8 @@ class ImagePrefetch:
 
 
 def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
-    """Return the nodes that run a service whose image has just changed, and have no task with the new one."""
+    """If the change gives a service a new image, return the nodes that should fetch it in advance: those that run a
+    task of the service, but have no task with the new image yet."""
     before, after = changed.before, changed.after
     if not isinstance(before, Service) or not isinstance(after, Service) or not _can_prefetch(after):
         return ()

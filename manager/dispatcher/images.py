@@ -1,8 +1,9 @@
-"""Finds a source for each node that needs an image and has no registry for it.
+"""Copies images between nodes, for a node that needs an image and cannot pull it from a registry.
 
-A node serves only a few transfers of an image at a time, and each node that has received it serves the next ones. The
-number of copies that the builder sends therefore grows with the logarithm of the number of nodes. Large transfers go
-straight from node to node. Otherwise the manager forwards the pieces as they arrive, and buffers only a few."""
+A node sends an image to only a few nodes at a time, and each node that has received it becomes a source for others. The
+node that built the image therefore sends a number of copies that grows only logarithmically with the number of nodes.
+Large transfers go directly from node to node. For the other transfers, the manager forwards the chunks as they arrive,
+and buffers only a few."""
 
 from __future__ import annotations
 
@@ -29,7 +30,8 @@ MAX_TRANSFERS = 32
 MAX_PER_SOURCE = 2
 """The most concurrent transfers of one image from one node."""
 BUSY_SOURCE_WAIT = 60.0
-"""Seconds to wait for any transfer of an image to finish. After that, a source node is used even though it is busy."""
+"""Seconds to wait for a free source while all nodes that have an image are busy sending it. If none of their transfers
+finishes in this time, a busy node is used anyway."""
 BUFFERED_CHUNKS = 4
 """The number of 256 KiB pieces buffered per transfer."""
 MAX_CANDIDATES = 10
@@ -44,7 +46,8 @@ class _Distribution:
     sending: Counter[str] = field(default_factory=Counter[str])
     received: list[str] = field(default_factory=list[str])
     ended: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set, and replaced, whenever a transfer ends."""
+    """An event that wakes the callers waiting for a free source. Whenever a transfer ends, it is set and replaced with
+    a new event."""
 
     async def source(self, candidates: Sequence[str], tried: Sequence[str]) -> str:
         """Wait for a source node that may have the image and has a free transfer slot. Returns "" if all candidates
@@ -172,7 +175,8 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
 
 
 def _next_image(view: View, task: Task) -> str:
-    """Return the image that will replace a running task's in an update."""
+    """Return the image in the current spec of a running task's service, which is the image that the task's replacement
+    will use in an update. Returns "" if the task is not running or has no service."""
     service = view.get(Service, task.service_id) if task.status.state == TaskState.RUNNING else None
     return service.spec.task.container.image if service is not None else ""
 

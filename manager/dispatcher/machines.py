@@ -1,7 +1,8 @@
 """Probes the machines of nodes that are down, to learn whether their containers may still be running.
 
-A node whose agent misses its heartbeats is DOWN, and its tasks are rescheduled. Open connections to its containers are
-reset only once the machine itself stops answering (`NodeStatus.answers`, `Member.lost`)."""
+A node whose agent misses its heartbeats is DOWN, and its tasks are rescheduled. Its containers may still be serving, so
+other nodes keep their open connections to them as long as the machine answers probes (`NodeStatus.answers`). Once it
+stops answering, the tasks are marked as lost in the network tables (`Member.lost`), and the connections are reset."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Computes each network's members and their DNS names, and the targets of published ports.
+"""Computes each network's members (the tasks attached to it) and their DNS names, and the targets of published ports.
 
-A task is a healthy member from RUNNING, which its agent reports only after the health check has passed, until it is
-told to stop or its node is down. It is removed from DNS and from every VIP before it gets its stop signal."""
+A service's task starts to get traffic when it reaches the state RUNNING, which its agent reports only after the health
+check has passed. It stops getting traffic when it is told to stop or its node is down. It is removed from DNS and from
+every VIP before it gets its stop signal."""
 
 from __future__ import annotations
 
@@ -46,7 +47,8 @@ def _without_prefix(cidr: str) -> str:
 
 
 def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
-    """Return the first address (IPv4 if there is one) and an additional IPv6 address. Missing addresses are ""."""
+    """Return (primary address, additional IPv6 address), without prefix lengths. The primary address is IPv4 if there
+    is one. Otherwise it is IPv6, and the second value is "". Any missing address is ""."""
     found = sorted(map(_without_prefix, cidrs), key=lambda address: ":" in address)
     ipv6 = next((address for address in found[1:] if ":" in address), "")
     return (found[0], ipv6 if ":" not in found[0] else "") if found else ("", "")

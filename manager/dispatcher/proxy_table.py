@@ -63,7 +63,8 @@ def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> t
 
 
 class _Ports(NamedTuple):
-    """The container ports that one version of a service names; 0 where it names none."""
+    """The container ports that one version of a service's spec specifies: that of its first published TCP port, and
+    that of each route. 0 means that none is specified."""
 
     published: int
     route_ports: tuple[int, ...]
@@ -75,7 +76,8 @@ def _published_port(spec: ServiceSpec) -> int:
 
 
 def _previous_ports(service: Service) -> _Ports | None:
-    """Return the ports that the previous spec named for the current routes, or None if they are unchanged."""
+    """Return the container ports that the service's previous spec specified for the routes that the service has now.
+    Returns None if the previous spec had no routes, or the ports are unchanged."""
     spec, previous = service.spec, service.previous_spec
     if previous is None or not previous.domains:
         return None
@@ -85,7 +87,8 @@ def _previous_ports(service: Service) -> _Ports | None:
 
 
 def _target(service: Service, task: Task, address: str, previous: _Ports | None) -> ProxyTarget:
-    """Return the task as a target. A task that an update has yet to replace still listens on the `previous` ports."""
+    """Return the address and ports at which the proxies reach the task. During a rolling update, a task that has not
+    been replaced yet still listens on the ports of the previous spec (`previous`)."""
     ports = _Ports(_published_port(service.spec), ())
     if previous is not None and not up_to_date(service, task):
         ports = previous
@@ -107,7 +110,8 @@ def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
 
 
 class ProxyTracker:
-    """The table that all proxies get. Call `note` with each committed change, then `refresh`."""
+    """Maintains the table of routes, certificates and challenges that is sent to every node's reverse proxy. Call
+    `note` with each committed change, then `refresh` to update the table."""
 
     def __init__(self, view: View) -> None:
         self._services: dict[str, ProxyService] = {}
@@ -140,7 +144,8 @@ class ProxyTracker:
         self._stale_tls = True
 
     def refresh(self, view: View) -> ProxyTable | None:
-        """Read what has changed from the view. Returns the difference, or None if there is none."""
+        """Update the entries that the changes passed to `note` affect, from the cluster state in `view`. Returns a
+        table with only the differences, or None if there are none."""
         services, removed_services = _update(self._services, self._read_services(view), self._stale)
         change = ProxyTable(services=services, removed_services=removed_services)
         if self._stale_tls:

@@ -71,7 +71,8 @@ def mark_down(
 
 
 def mark_restarting(tx: Transaction, node_id: str) -> None:
-    """Record that the node's agent is restarting. It is stored, because the leader may restart at the same time."""
+    """Record that the node's agent is restarting. This goes into the store rather than the leader's memory, because the
+    leader may restart at the same time."""
     node = tx.view.get(Node, node_id)
     if node is not None and node.status.state == NodeState.READY:
         tx.put(replace(node, status=replace(node.status, restarting_since=tx.now)))
@@ -79,8 +80,11 @@ def mark_restarting(tx: Transaction, node_id: str) -> None:
 
 def shift_down_times(tx: Transaction, clock_jump: float) -> None:
     """Correct the stored times at which nodes went down, after the leader's clock jumped forward by `clock_jump`
-    seconds. Otherwise their volumes would fail over early: a partitioned node counts on its own clock
-    (`node_agent.fence`), and must have stopped its tasks first."""
+    seconds.
+
+    Otherwise those nodes would seem to have been down for longer, and their volumes would fail over too early. A
+    partitioned node must stop its tasks before the failover, and it uses its own clock to decide when
+    (`node_agent.fence`)."""
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
             tx.put(replace(node, status=replace(node.status, since=node.status.since + clock_jump)))

@@ -1,8 +1,9 @@
-"""The Dispatcher service: agents' sessions and liveness, assignments to them, and status reports from them.
+"""The Dispatcher gRPC service: registers agents, tracks their heartbeats, sends them their assignments, and receives
+their status reports.
 
 Heartbeats are kept in memory; only a change of a node's state is stored. A node is DOWN after `heartbeat_grace` periods
-without a heartbeat. Time during which this process was stalled (by SIGSTOP or an overloaded machine) does not count
-against the nodes. A node also gets more time while its kernel still answers, because its agent may just be busy."""
+without a heartbeat. Time during which this process was stalled (by SIGSTOP or an overloaded machine) is not counted. A
+node also gets more time while its machine still answers TCP probes, because its agent may just be busy."""
 
 from __future__ import annotations
 
@@ -70,15 +71,16 @@ from pyswarm.transport.rpc import Peer
 log = logging.getLogger(__name__)
 
 MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL = 0.05, 1.0
-"""The bounds, in seconds, on the time between two heartbeat checks. Within them, a check runs when the next heartbeat
-could be overdue. A single-node cluster is checked only as often as its node sends heartbeats."""
+"""The minimum and maximum seconds between two checks for missed heartbeats. Within these bounds, the next check runs at
+the earliest heartbeat deadline of any node. In a single-node cluster, the maximum is `SINGLE_NODE_PERIOD` instead."""
 STALL_THRESHOLD = 0.1
 """Seconds by which a heartbeat check may run late before the manager assumes that its own process was stalled."""
 NEW_LEADER_GRACE = 2.0
 """After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
 RESTART_GRACE = 15.0
 """Additional seconds before a node is marked down if its agent's connection was closed, or its machine still answers
-probes. Both show that the machine is alive, so its supervisor will restart the agent, which adopts the containers."""
+probes. Either shows that the machine is alive. Its supervisor will then restart the agent, and the new agent process
+takes over the running containers."""
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
@@ -183,8 +185,9 @@ class Dispatcher:
         return self._controller.state.view.settings
 
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
-        """Register the node. Yields the session, then every change to the node or the managers. Raises Invalid for an
-        invalid description."""
+        """Register the node's agent and start a session for it. Yields a first message with the session's details, then
+        another whenever the node's record or the list of managers changes. Raises Invalid if the node's description of
+        itself is invalid."""
         registration.check(request)
         session = Session(self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic())
         self._drop(peer.node_id)

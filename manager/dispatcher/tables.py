@@ -158,7 +158,8 @@ class MemberTable:
 
 
 def _same_network(one: Network, other: Network) -> bool:
-    """Return whether two versions of a network are the same to an agent, which ignores the record's version."""
+    """Return whether two versions of a network are equal in all fields that an agent uses: the spec, the address pools
+    and the VXLAN id."""
     return one.spec == other.spec and one.pools == other.pools and one.vni == other.vni
 
 
@@ -203,8 +204,8 @@ class IngressTable:
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
     def refresh(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
-        """Update the table's entries for these services, and for the given tasks of each, from the cluster state.
-        Returns whether the table changed."""
+        """Update the table from the cluster state. `services` maps the id of each service to update to the ids of its
+        tasks that may have changed. Returns whether the table changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
         if not changed:
             return False

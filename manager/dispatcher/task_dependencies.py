@@ -21,13 +21,14 @@ from pyswarm.status.tasks import holds_resources, live
 
 
 def is_dispatched(task: Task) -> bool:
-    """Return whether the task is sent to its node, which it is from ASSIGNED until its record is deleted."""
+    """Return whether the task is included in its node's assignments. A task is included from the time it reaches the
+    state ASSIGNED until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
 
 
 def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
-    """Return the tasks that will replace these tasks, and for which their node must run a preflight check (pull images,
-    check mounts)."""
+    """Return the new tasks that will replace `tasks` and need a preflight check (pull images, check mounts). The node
+    of the old task runs that check."""
     named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
     return [successor for successor in named if successor is not None and live(successor)]
 

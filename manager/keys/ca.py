@@ -1,11 +1,12 @@
 """The cluster's certificate authority and its gRPC service.
 
-A node joins with a token, which determines its role. After that its role is `Node.spec.role`, and each renewal uses it,
-so promoting or demoting a node changes its certificate. A removed node gets no certificate.
+A node joins with a token, which determines its initial role. Each renewed certificate carries the role in
+`Node.spec.role`, so promoting or demoting a node changes its certificate. A removed node gets no certificate.
 
-The root can be rotated while the cluster runs (`begin_rotation`). The new root is stored next to the current one, which
-cross-signs it. New certificates are signed by the new root and include the cross-signed certificate, so that nodes with
-either root trust them. `manager.orchestrator.rotation` makes the nodes renew, and finally drops the old root."""
+The root CA can be rotated while the cluster runs (`begin_rotation`). The new root is stored next to the old root, and
+is cross-signed by it. New certificates are signed by the new root and include the cross-signed certificate, so that
+nodes with either root trust them. `manager.orchestrator.rotation` makes the nodes renew their certificates, and finally
+drops the old root."""
 
 from __future__ import annotations
 
@@ -77,9 +78,9 @@ class Authority:
     # ---------------------------------------------------------------------------------------- rotation
 
     def begin_rotation(self, cluster: Cluster, request: RotateCARequest) -> Cluster:
-        """Return the cluster record with a pending new root, replacing any rotation in progress. Passing the current
-        root cancels that rotation. Raises Invalid or Conflict if the new root is unusable. Blocks if it calls an
-        external CA."""
+        """Start a rotation of the root CA, and return the cluster record with the pending new root. It replaces any
+        rotation in progress; a request for the current root cancels the rotation in progress instead. Raises Invalid or
+        Conflict if the new root is unusable. Blocks if it calls an external CA."""
         now = self._clock.now()
         spec = cluster.spec
         if request.cert_expiry:
@@ -237,13 +238,14 @@ class Authority:
         return pki.KeyPair(self.sign(cluster, csr, node).encode(), key)
 
     def sign_client(self, cluster: Cluster, name: str, csr: str) -> str:
-        """Return a certificate (PEM) for an administrator's context on another machine."""
+        """Sign a client certificate (PEM) with which an administrator connects from another machine (a CLI context)."""
         if not name:
             raise Invalid("a client certificate needs a name")
         return self._certificate(cluster, csr, pki.Subject(name, "client", cluster.id), pki.NODE_LIFE)
 
     def sign_user(self, cluster: Cluster, id: str, csr: str) -> str:
-        """Return a certificate (PEM) for a registered user's context."""
+        """Sign a client certificate (PEM) with which the registered user `id` connects to the cluster (a CLI
+        context)."""
         return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), pki.NODE_LIFE)
 
 

@@ -1,8 +1,9 @@
 """Gets certificates from an external CA through cfssl's `sign` endpoint, as SwarmKit does.
 
-The manager posts the node's request and the desired subject; the CA's key is never in the cluster. The returned
-certificate is verified: it must have that key and subject, and be signed by the trusted root. The connection uses TLS
-with this manager's certificate, and the CA must present one signed by the same root."""
+The manager posts the node's certificate signing request (CSR) and the desired subject; the CA's private key is never in
+the cluster. The returned certificate is verified: it must have the CSR's public key and the desired subject, and be
+signed by the trusted root. The connection uses TLS with this manager's certificate, and the CA must present a
+certificate signed by the same root."""
 
 from __future__ import annotations
 

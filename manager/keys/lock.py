@@ -61,8 +61,8 @@ class Vault:
 
     @property
     def locked(self) -> bool:
-        """Whether the keys on disk are encrypted, so that the unlock key is needed. If enabling or changing the lock
-        was interrupted, the keys are still unencrypted, and the next `follow` call completes the change."""
+        """Whether the keys on disk are encrypted, so that the unlock key is needed. False if enabling autolock was
+        interrupted before the unencrypted key file was deleted; the next `follow` call then finishes enabling it."""
         return self._locked.exists() and not self._seal_key.exists()
 
     def load(self) -> Sealer:
@@ -90,7 +90,8 @@ class Vault:
         return Sealer(*(bytes.fromhex(line) for line in held["seal_keys"]))
 
     def follow(self, sealer: Sealer, text: str) -> bool:
-        """Lock the keys on disk with this unlock key, or unlock them for "". Returns whether anything changed."""
+        """Encrypt the keys on disk with the unlock key `text`, or store them unencrypted if `text` is "". Returns
+        whether anything changed."""
         if not text:
             return self._store_unencrypted(sealer)
         key = parse(text)

@@ -78,7 +78,8 @@ def inner_socket(config: NodeConfig) -> Path:
 
 
 def local_server(path: Path, **handlers: object) -> grpc.aio.Server:
-    """Create a gRPC server for these services on a socket that only root can access."""
+    """Create a gRPC server on a Unix socket that only root can access. `handlers` maps each service's name to its
+    implementation."""
     path.parent.mkdir(mode=0o700, exist_ok=True)
     path.unlink(missing_ok=True)
     server = grpc.aio.server(options=SERVER_OPTIONS)

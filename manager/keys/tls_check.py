@@ -1,7 +1,8 @@
 """Tests certificates with an in-memory mutual TLS handshake, like those between managers and agents.
 
-A root that looks valid can still fail verification because of its key usage, purposes or name constraints. After that,
-no client could connect to tell the managers to use another root, so each root is tested first."""
+A root CA that looks valid can still fail verification because of its key usage, purposes or name constraints. If the
+cluster switched to such a root, no client could connect any more, not even to switch to another one. Each root is
+therefore tested before it is used."""
 
 from __future__ import annotations
 

@@ -35,8 +35,8 @@ def trust_of(ca: RootCA) -> str:
 
 
 NO_CERTIFICATE: Mapping[str, Any] = {"certificate_serial": "", "certificates": ()}
-"""The field values for a node whose certificates were revoked, which make its agent request a new one. `Any`, because
-their types differ."""
+"""The field values that clear the certificates from a node's record after they were revoked. The node's agent then
+requests a new certificate. The values are typed `Any` because their types differ."""
 
 
 def issued(node: Node, identity: pki.Identity, now: float) -> Node:

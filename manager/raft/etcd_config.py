@@ -118,7 +118,8 @@ def arguments(
 
 
 def _tls_flags(directory: Path, key: Path) -> dict[str, str]:
-    """Return the flags for mutual TLS that accept only certificates with etcd's name, which only managers have."""
+    """Return etcd's flags for mutual TLS. They make etcd accept only certificates that include the host name
+    `ETCD_NAME`, which only managers' certificates do."""
     flags: dict[str, str] = {}
     flags["client-crl-file"] = flags["peer-crl-file"] = str(directory / "crl.pem")
     for prefix in ("", "peer-"):

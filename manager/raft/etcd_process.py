@@ -1,8 +1,9 @@
 """Runs the manager's etcd as a child process: checks, starts, supervises and stops it.
 
-Two etcd processes never share a data directory, and none is left behind, whichever process is killed. The kernel sends
-etcd SIGKILL when the thread that started it exits (`setpriv --pdeathsig`), which loses nothing because etcd syncs
-before it responds. etcd also inherits a file lock that the next start waits for. Start etcd from the main thread."""
+Even if the manager or etcd is killed, no etcd process is left behind, and two never share a data directory:
+- The kernel sends etcd SIGKILL when the thread that started it exits (`setpriv --pdeathsig`), so start etcd from the
+  main thread. No data is lost, because etcd syncs to disk before it responds.
+- etcd inherits a file lock from the manager, and the next start waits until that lock is released."""
 
 from __future__ import annotations
 
@@ -336,7 +337,7 @@ class EtcdProcess:
             self.recent_failure = ""
 
     def _new_log(self) -> str:
-        """Return the latest child's log output, at most the last 64 KiB."""
+        """Return what etcd has logged since it was last started, at most the last 64 KiB."""
         with contextlib.suppress(FileNotFoundError), open(self.config.log, "rb") as file:
             end = file.seek(0, os.SEEK_END)
             file.seek(max(min(self._log_start, end), end - 65_536))
@@ -359,8 +360,9 @@ class EtcdProcess:
 
 
 def _environment() -> Mapping[str, str]:
-    """Return etcd's environment. ETCD_ variables are removed, because they would override the flags. One Go thread is
-    as fast as several for a manager's load, and uses a fifth less CPU when idle."""
+    """Return etcd's environment. ETCD_ variables are removed, so that only the flags configure etcd. GOMAXPROCS
+    defaults to 1, because one Go thread is as fast as several for a manager's load, and uses a fifth less CPU when
+    idle."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
     inherited.pop("NOTIFY_SOCKET", None)  # systemd accepts notifications only from the manager itself
     return {"GOMAXPROCS": "1", **inherited}

@@ -33,7 +33,7 @@ CallManager = Callable[[str, object], Awaitable[Any]]
 _RETRY = 0.3
 _JOIN_TIMEOUT = 180.0
 SINGLE_MANAGER_FACTOR = 5
-"""A cluster's only manager checks for other managers this many times less often than usual."""
+"""While a cluster has only one manager, `watch_membership` multiplies its polling period by this factor."""
 
 
 # ------------------------------------------------------------------------------------ a manager that joins
@@ -143,9 +143,9 @@ async def watch_membership(
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
-    """Wait until the other managers report that this manager was removed from the Raft group; otherwise run forever.
-    They are asked whenever the local etcd has no leader, because the group no longer talks to a removed member.
-    `others` returns whether there are any other managers."""
+    """Return once the other managers report that this manager was removed from the Raft group. They are asked whenever
+    the local etcd has no leader, which is how a removal appears locally, because the group no longer talks to a removed
+    member. `others` returns whether there are any other managers."""
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():

@@ -1,11 +1,16 @@
 """TCP probes of other machines. They detect a dead leader before its lease expires, and a live machine whose agent is
 too busy to send heartbeats.
 
-A dead leader's lease lasts for seconds, longer in a large cluster, and a new etcd leader restarts its full time. The
-next candidate therefore probes the leader's port. The kernel accepts connections for a busy or stopped process, so such
-a leader stays until its lease expires. A refused connection means that the process is gone, and two timeouts mean that
-the machine is gone. Correctness does not depend on this: writes are fenced and reads confirmed, so a mistake only costs
-a leader change. An address that has never responded is ignored, because a firewall may block it."""
+Waiting for a dead leader's lease to expire takes seconds, and longer in a large cluster. If etcd elects a new Raft
+leader meanwhile, the lease's countdown even starts again. The manager that is next in line for leadership therefore
+probes the leader's port:
+- A refused connection means that the leader's process is gone.
+- Two consecutive timeouts mean that its machine is gone.
+- The kernel accepts connections for a busy or stopped process, so such a leader stays until its lease expires.
+- An address that has never responded is not treated as gone, because a firewall may block it.
+
+A wrong verdict only causes an unnecessary leader change: the store rejects a former leader's writes, and a leader
+confirms its leadership before it serves a read."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Manages the Raft group: its members, their health, and maintenance.
 
 A manager joins as a non-voting learner and is promoted once it has caught up, so a failed join does no harm. etcd
-rejects the next change until all members have been connected for five seconds; that is reported, and the caller
-retries."""
+rejects a membership change until all members have been connected for five seconds. Such a rejection is raised as
+Unavailable, and the caller retries."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ _WAITS = (
 
 @dataclass(frozen=True, slots=True)
 class MemberState:
-    """One manager's etcd member. `reachable` and the later fields are set only by `status`."""
+    """One manager's etcd member. Only `Membership.status` fills in `reachable` and the fields declared after it."""
 
     id: str
     """Hexadecimal, as in `ManagerStatus.raft_id`."""
@@ -235,8 +235,8 @@ class Membership:
             await asyncio.sleep(in_step(period))
 
     async def _should_free_space(self, own: str) -> bool:
-        """Return whether the store is full and this member is the Raft leader. Only its status is queried, because
-        listing alarms would write a Raft log entry."""
+        """Return whether the store is full and this manager's etcd member (`own`) is the Raft leader. Both are read
+        from the member's status, because asking etcd for its list of alarms would write a Raft log entry."""
         status = await self._client.call_member(own, STATUS, pb.StatusRequest())
         return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 

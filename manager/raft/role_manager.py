@@ -38,8 +38,8 @@ _JOIN_WAIT = 4.0
 """Seconds that a join request waits for the group to be ready. The caller then retries."""
 CHECK_PERIOD = 2.0
 SINGLE_MANAGER_PERIOD = 60.0
-"""Seconds between membership checks while the cluster has a single manager. They can be rare, because that manager is
-healthy if it is the leader, and all joins go through it."""
+"""Seconds between membership checks while the cluster has a single manager. The checks can be rare, because there is no
+other member whose health could change, and a join request triggers a check immediately."""
 LEARNER_TIMEOUT = 30.0
 """Seconds that a new non-voting member (learner) has to start. After that it is removed, so that other managers can
 join."""
@@ -72,9 +72,13 @@ class RoleManager:
         period: float = CHECK_PERIOD,
     ) -> None:
         """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
-        store's encryption keys. `own` is the leader's node id. If the leader itself must be removed, `run` raises
-        Resign; if `own` is "", the leader removes itself instead. `on_single_manager` is called when this becomes the
-        only manager, and before another one is added."""
+        store's encryption keys.
+
+        `own` is the node id of this manager, the leader. If this manager must be removed from the Raft group, `run`
+        raises Resign, so that the next leader removes it. With `own=""`, it removes its own member instead.
+
+        `on_single_manager` is called with True when this becomes the only manager, and with False before another
+        manager is added."""
         self._membership = membership
         self._nodes = nodes
         self._write = write
@@ -98,8 +102,8 @@ class RoleManager:
     # ---------------------------------------------------------------------------------------- the service
 
     async def join(self, request: JoinRaftRequest, peer: Peer) -> JoinRaftResponse:
-        """Return the calling manager's membership, adding it if necessary. Raises Unavailable with the reason while it
-        has to wait."""
+        """Add the calling manager to the Raft group unless it is already a member, and return the settings with which
+        it starts etcd. If it cannot be added yet, raises Unavailable with the reason, and the caller retries."""
         url = urlsplit(request.peer_url)
         if url.scheme != "https" or not url.hostname or not url.port:
             raise Invalid(

@@ -1,8 +1,9 @@
 """Decides the next change to the Raft group, and the manager status to record for each node.
 
-The nodes' roles are the desired state and the member list is the actual state. Nothing else is used, so any leader can
-continue after an interruption. A member's name is its node's id; one that has not started has no name and is identified
-by its address. A manager that lost its data or was removed gets a new member, never its old one."""
+The nodes' roles are the desired state, and etcd's member list is the actual state. No progress is stored, so any leader
+can continue after an interruption. An etcd member's name is its node's id. A member that has not started yet has no
+name, and is identified by its address. A manager that lost its data or was removed rejoins as a new etcd member, never
+as its old one."""
 
 from __future__ import annotations
 

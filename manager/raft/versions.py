@@ -49,8 +49,8 @@ def check_version(version: Version) -> None:
 
 
 def check_data(previous: str, version: Version) -> None:
-    """Raise Fatal if this etcd cannot use data written by the `previous` version. "" means that it was not recorded, so
-    it was before 3.6."""
+    """Raise Fatal if etcd `version` cannot use data written by the `previous` version. An empty `previous` means that
+    no version was recorded, which implies an etcd before 3.6."""
     unknown: Version = (3, 5, 0) if version >= FIRST_WITHOUT_PEM else version
     last = _read(previous) or unknown
     if last[:2] > version[:2]:

@@ -41,8 +41,9 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
 
 
 def _etcd_listen_address(config: NodeConfig) -> str:
-    """Return the address that etcd listens on besides loopback: only the node's advertised address, unless the machine
-    does not have that address itself (NAT)."""
+    """Return the address that etcd listens on in addition to loopback. A listen address in the node's configuration
+    takes precedence. Otherwise it is the node's advertised address or, if the machine does not have that address itself
+    (NAT), the wildcard address."""
     if config.listen_addr != ANY_ADDRESS:
         return config.listen_addr
     with socket.socket() as probe:

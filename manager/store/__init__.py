@@ -1,15 +1,15 @@
-"""The managers' store: objects under a prefix in etcd (Raft).
+"""The managers' store: objects under a key prefix in etcd (Raft).
 
-`tests/integration/test_store_contract.py` checks this contract for it and for the tests' in-memory store:
-
-- `commit` is one atomic transaction. Each change compares the version that it was based on (`meta.version`;
-  0 means "does not exist yet"), and each new unique name must be free. With a `Fence`, the leader's election
-  key must be unchanged.
+Both the etcd store and the tests' in-memory store keep the following contract, which
+`tests/integration/test_store_contract.py` checks:
+- `commit` is one atomic transaction. It succeeds only if each changed object is still at the version in its
+  `meta.version` (0 means "does not exist yet"), and each new unique name is free. If a `Fence` (fencing token) is
+  passed, the leader's election key must also be unchanged.
 - A commit's revision becomes the `meta.version` of every object that it wrote. Revisions only increase.
 - Reads are linearizable: they see every commit that was acknowledged before they started.
-- `watch(after)` yields every change after that revision exactly once, in order, one commit at a time (filtered
-  by kind if given), even across server failures. If those revisions were compacted, it raises `Compacted`, and
-  the caller must list again."""
+- `watch(after)` yields every change after that revision exactly once, in order, one commit at a time (filtered by kind
+  if given), even across server failures. If those revisions were compacted, it raises `Compacted`, and the caller must
+  list again."""
 
 from __future__ import annotations
 
@@ -122,9 +122,12 @@ class Store(Records, Protocol):
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
-        """Run for leader, and wait until `candidate` is elected. Leaving the context resigns immediately. A candidate
-        name identifies one process, so the lease of an earlier process with that name is revoked instead of waited for.
-        The lease of an older candidate is also revoked if `until_gone` reports it as gone."""
+        """Enter the leader election as `candidate`, and wait until elected. Leaving the context manager resigns
+        immediately.
+
+        Candidates become leader in the order in which they entered, and each holds a lease. Such a lease is revoked,
+        instead of waiting for it to expire, in two cases: an earlier process with the same `candidate` name left it
+        behind, or `until_gone` reports that the process of a candidate ahead of this one is gone."""
         ...
 
     async def leader(self) -> str | None:
@@ -147,9 +150,9 @@ class Leadership(Protocol):
         ...
 
     async def confirm(self) -> None:
-        """Confirm that this manager was still the leader at some point after the call started. Since the leader is the
-        only writer, its in-memory state was then up to date. Raises Deposed, or Unavailable if the store does not
-        respond."""
+        """Confirm that this manager was still the leader at some moment after this call started. Only the leader
+        writes, so this proves that its in-memory state was up to date at that moment. Raises Deposed, or Unavailable if
+        the store does not respond."""
         ...
 
     def one_member(self) -> bool:

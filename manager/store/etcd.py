@@ -64,18 +64,20 @@ SEALED = b"\x01"
 
 
 class EtcdStore:
-    """Implements `manager.store.Store` on etcd. Stores can share a client, which its creator closes. With a `seal`,
-    objects are written encrypted and read in either form; names, ids and sizes stay readable."""
+    """Implements `manager.store.Store` on etcd. Several stores can share one `EtcdClient`, which the code that created
+    it must close. With a `seal`, objects are encrypted when written, and both encrypted and unencrypted objects can be
+    read. Their names, ids and sizes are not encrypted."""
 
     def __init__(self, client: EtcdClient, prefix: str = PREFIX, seal: Seal | None = None) -> None:
         self._client = client
         self._seal = seal
         self._keys = Keys(prefix)
         self._writes: dict[str, int] = {}
-        """How often each of this process's election keys has been written. Commits compare this count, so that a
-        delayed commit can be invalidated (see `_settle`)."""
+        """The number of times that each of this process's election keys has been written. A commit succeeds only if
+        etcd has the same count, so writing the key again invalidates any delayed commit (see `_settle`)."""
         self._uncertain_terms: set[str] = set()
-        """The election keys of leadership terms in which a commit timed out, so that its outcome is unknown."""
+        """The election keys (one per leadership term) under which a commit timed out, so that it is unknown whether
+        etcd applied that commit."""
         self._election = Election(client, self._keys, self._forget)
 
     @classmethod
@@ -174,12 +176,12 @@ class EtcdStore:
             raise
 
     async def _settle(self) -> None:
-        """After one of the leader's commits has an unknown outcome, ensure that it has either been applied or never
-        will be, so that the next read stays valid.
+        """Ensure that a commit with an unknown outcome cannot be applied later, if it has not been applied already.
+        Otherwise it could make the result of the next read out of date.
 
-        A transaction can be delayed for seconds (a slow disk, a forwarding follower) after its sender has timed out.
-        Every commit by the leader compares the write count of its election key, so writing that key once more rejects
-        all delayed transactions."""
+        A transaction can be delayed for seconds (by a slow disk, or a follower that forwards it) after its sender has
+        timed out. Every commit by the leader requires that the leader's election key has been written a certain number
+        of times. This method writes that key once more, so etcd rejects all delayed transactions."""
         for key in sorted(self._uncertain_terms):
             name = key.encode()
             exists = pb.Compare(key=name, target=pb.Compare.VERSION, result=pb.Compare.GREATER, version=0)
@@ -200,8 +202,8 @@ class EtcdStore:
     def _transaction(
         self, changes: Sequence[Change], steps: Sequence[NameStep], fence: Fence | None
     ) -> pb.TxnRequest:
-        """Build the transaction: all compares, then the writes. If a compare fails, it returns the actual values in the
-        order of the compares."""
+        """Build the etcd transaction for a commit: its conditions (etcd's compares) and its writes. If a condition
+        fails, etcd's response holds the current values of the compared keys, in the order of the conditions."""
         request = pb.TxnRequest()
         if fence is not None:
             writes = self._writes.get(fence.key, 1)

@@ -201,9 +201,9 @@ class _Endpoint:
     async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
         """Send a write to this etcd member like `unary`, but give up early if it will never get a response.
 
-        If etcd's leader dies after a follower has forwarded a write to it, the follower lets the client wait. A slow
-        write is therefore abandoned once the Raft term has changed or the member stops responding, but not if only the
-        disk is slow."""
+        If etcd's leader dies after a follower has forwarded a write to it, the follower leaves the client waiting. A
+        slow write is therefore abandoned once the Raft term has changed or the member stops responding. A write that is
+        slow only because of the disk is not abandoned."""
         term = self.term
         async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
             failed_checks = 0
@@ -327,9 +327,11 @@ class EtcdClient:
         return len(self._addresses) == 1
 
     async def read(self, request: pb.RangeRequest) -> pb.RangeResponse:
-        """Read the store's latest state, even after member failures. After a pause or a leader change, etcd before
-        3.4.42 and 3.5.28 may return stale data for a linearizable read (etcd issue 20418). With several members, an
-        entry is therefore sent through the Raft log first, and the member that applied it is read."""
+        """Read the store's latest state, even after member failures.
+
+        After a pause or a leader change, etcd before 3.4.42 and 3.5.28 may return stale data for a linearizable read
+        (etcd issue 20418). If there are several members, this method therefore first sends a member a request that goes
+        through the Raft log. Once that member has responded, it is up to date, and the data is read from it."""
         if self.one_member():
             return await self.call(RANGE, request, repeatable=True)
         applied = pb.RangeRequest()

@@ -73,16 +73,17 @@ class Election:
                 self._ended(self._keys.candidate(lease.id).decode())
 
     async def _lease_for_size(self) -> float:
-        """Return the minimum lease in seconds for a cluster of this size. A larger cluster loads its leader and etcd
-        more, and a leader change costs more."""
+        """Return the minimum duration in seconds of the leadership lease, given the number of objects in the store. A
+        larger cluster gets a longer lease, because its leader and etcd are busier, and a leader change costs more."""
         start, end = self._keys.range(None)
         request = pb.RangeRequest(key=start, range_end=end, count_only=True)
         found = await self._client.call(RANGE, request, repeatable=True)
         return min(_MAX_SIZE_LEASE, 1.0 + found.count / _OBJECTS_PER_LEASE_SECOND)
 
     async def _keep_lease_sized(self, fence: Fence, lease: _Lease, min_ttl: float) -> None:
-        """Until cancelled, move the election key to a new lease whenever another duration is requested or the store's
-        size needs one. `min_ttl` is the initial duration."""
+        """Keep the leadership lease at the right duration, until cancelled. Whenever a caller requests another duration
+        or the number of stored objects calls for one, the election key is moved to a new lease of that duration.
+        `min_ttl` is the initially requested duration."""
         while True:
             min_ttl = await lease.next_request(min_ttl, _SIZE_CHECK)
             try:
@@ -97,8 +98,8 @@ class Election:
                 await asyncio.sleep(_RETRY)
 
     async def _move_key(self, fence: Fence, lease: _Lease) -> None:
-        """Attach the leader's election key to another lease. This counts as a write of the key, so concurrent commits
-        are rejected once and resent."""
+        """Attach the leader's election key to another lease. Every commit checks how often that key has been written,
+        and this is one more write, so etcd rejects concurrent commits once and the store resends them."""
         key = fence.key.encode()
         put = pb.PutRequest(key=key, ignore_value=True, lease=lease.id)
         request = pb.TxnRequest(
@@ -202,8 +203,8 @@ class Election:
             await asyncio.sleep(0.05)
 
     async def _predecessor(self, created: int) -> tuple[pb.KeyValue, int] | None:
-        """Return the election candidate that is next in line before the one whose key was created at revision
-        `created`, and the store's current revision."""
+        """Return the key of the election candidate directly ahead in the queue, and the store's current revision; None
+        if no candidate is ahead. `created` is the revision at which the caller's own election key was created."""
         request = pb.RangeRequest(
             key=self._keys.election,
             range_end=prefix_end(self._keys.election),
@@ -368,8 +369,8 @@ class _Lease:
 
 
 class _EtcdLeadership:
-    """Implements `Leadership`. Concurrent `confirm` calls share one etcd request, which is sent after all of them
-    started."""
+    """Implements `Leadership`. Concurrent `confirm` calls share one etcd request. A call never shares a request that
+    was sent before the call started."""
 
     def __init__(
         self,
@@ -383,7 +384,8 @@ class _EtcdLeadership:
         self._lease = lease
         self._confirm = confirm
         self._confirmations = SingleFlight[int, None]()
-        """The confirmation requests to etcd, keyed by the number of requests sent before each."""
+        """The pending requests with which `confirm` checks leadership. The key is the value of `_requests_sent` when a
+        call starts, so only calls that start before a request is sent share that request."""
         self._requests_sent = 0
         self._lock = asyncio.Lock()
 

@@ -37,12 +37,12 @@ another endpoint. It is called in the renewal thread."""
 
 
 class Renewals:
-    """Renews an etcd lease from a thread until it is closed. If the lease is gone or cannot be renewed in time, that is
-    reported once and renewals stop.
+    """Renews an etcd lease from a thread until `close` is called. If the lease is gone or cannot be renewed in time,
+    the `lost` callback is called once and renewals stop.
 
-    The time counts from when a renewal was *requested*, so this class gives up no later than etcd does. One last
-    attempt is made after that, in case this process stalled and not etcd. That is safe, because etcd rejects a deposed
-    leader's writes."""
+    The lease's expiry is measured from when the last successful renewal was *requested*, so it is never later here than
+    in etcd. After the expiry, one last renewal is attempted, in case the delay was a stall of this process and the
+    lease still exists. That is safe, because etcd rejects a deposed leader's writes."""
 
     def __init__(
         self,
@@ -137,10 +137,10 @@ class Renewals:
 
 
 class _Stream:
-    """One keep-alive stream.
+    """One gRPC stream on which lease renewals are sent to etcd.
 
-    It stays open between frequent renewals, because each new call would start two threads. Responses are read only
-    after a request, because gRPC polls ten times a second while waiting."""
+    It stays open between frequent renewals, because each new gRPC call would start two threads. A response is read only
+    after a request was sent, because a blocked read makes gRPC poll ten times a second."""
 
     def __init__(self, channel: grpc.Channel, method: str) -> None:
         self._questions: SimpleQueue[pb.LeaseKeepAliveRequest | None] = SimpleQueue()

@@ -1,9 +1,11 @@
 """The layout of etcd's keys, and what a commit checks and writes. Does no I/O.
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
-<prefix>/obj2/<kind>/<id>      the same for kinds added after 0.2.0, whose leader stops at an unknown kind in obj/
+<prefix>/obj2/<kind>/<id>      the same, for kinds of object that were added after release 0.2.0
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
-<prefix>/election/<lease>      a candidate, under its lease; the oldest key is the leader"""
+<prefix>/election/<lease>      a candidate for leader, attached to its lease; the oldest key is the leader
+
+Newer kinds are kept out of obj/ because a leader that runs 0.2.0 stops if it finds an unknown kind there."""
 
 from __future__ import annotations
 
@@ -16,8 +18,8 @@ from pyswarm.objects import KINDS, Kind, kind_of, unique_name
 from pyswarm.transport.wire import encode
 
 MAX_OPERATIONS = 10_000
-"""The most keys that one commit may compare or write (etcd's --max-txn-ops). An object, a unique name and the fence
-cost one each."""
+"""The maximum number of keys that one commit may compare or write (etcd's --max-txn-ops). Each object and each unique
+name counts as one key, and so does the leader's election key."""
 MAX_BYTES = 10 * 1024 * 1024 - 65_536
 """The largest commit request in bytes: etcd's --max-request-bytes=10485760, minus room for the envelope."""
 
@@ -93,10 +95,11 @@ class NameStep:
 
 
 def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> list[NameStep]:
-    """Return the unique object names that the changes take, keep or release, in the order of the changes.
+    """Return a `NameStep` for each unique object name that the changes take, keep or release, in the order of the
+    changes.
 
-    `renamed` has the stored names of objects that are known to be renamed; all others are assumed to keep theirs.
-    Raises StaleWrite if two changes claim the same name."""
+    `renamed` holds the old names of the objects that are known to be getting a new name. All other objects are assumed
+    to keep their names. Raises StaleWrite if two changes claim the same name."""
     before: dict[tuple[Kind, str], str] = {}
     after: dict[tuple[Kind, str], str] = {}
     for change in changes:
