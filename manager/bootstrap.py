@@ -87,7 +87,8 @@ def _make_directories(config: NodeConfig) -> None:
 def _write_initial_files(
     config: NodeConfig, cluster: Cluster, pair: pki.KeyPair, records: list[Object], sealer: Sealer
 ) -> None:
-    """Write the node's identity, the initial records, and finally the node configuration that activates them."""
+    """Write the node's certificates and key, the cluster's initial records, and the node configuration. The
+    configuration comes last, because it activates the other files."""
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)

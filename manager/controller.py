@@ -1,13 +1,16 @@
 """The leader's control loop: it stages requests, runs the reconcilers, and commits the result as one transaction.
 
-The leader's controller is the only writer. User requests, agent status reports and timers are all handled the same way.
-A *mutation* is staged on the state, and the reconcilers then plan on top of it, each seeing the earlier ones' changes,
-until none has more to do. The whole *round* is one fenced compare-and-set transaction. A new service is therefore
-created, allocated and scheduled in one Raft write, and all status reports that arrive during one write share the next.
+The leader's controller is the only writer. User requests and agents' status reports arrive as *mutations*: functions
+that change the cluster state. One iteration of the loop, a *round*, stages the waiting mutations in memory. It then
+runs the reconcilers that these changes or a timer concern, each seeing the earlier ones' changes, until none has more
+to do. The whole round is committed as one compare-and-set transaction, which fails if this manager is no longer the
+leader. A new service is therefore created, allocated and scheduled in one Raft write, and all status reports that
+arrive during one write are committed together in the next.
 
-If a round cannot be committed, it is rolled back and its requests fail. If the outcome is unknown (a timeout), the
-state is reloaded from the store before anything else is decided or answered. A round that is too large for one
-transaction is split, with all of the requests' own changes in the first part."""
+If a round cannot be committed, it is rolled back and its requests fail, or are retried if the cause was a write
+conflict. If the outcome is unknown (a timeout), the state is reloaded from the store before anything else is decided or
+answered. A round that is too large for one transaction is split, with all of the requests' own changes in the first
+part."""
 
 from __future__ import annotations
 
@@ -36,9 +39,9 @@ MAX_CHANGES = 2_000
 with the users' requests first."""
 LEADERSHIP_LOST = "this manager lost leadership while the write was in progress: check whether it was applied"
 SHORT_ROUND, MAX_PAUSE = 0.005, 0.2
-"""Two durations in seconds. If an iteration of the control loop blocks the process for longer than the first, the loop
-then pauses for as long as it blocked, but at most for the second. This leaves time for heartbeats, the leader's lease
-and client streams, and lets new requests share the next iteration."""
+"""If an iteration of the control loop blocks the process for more than `SHORT_ROUND` seconds, the loop then pauses for
+as long as it blocked, up to `MAX_PAUSE` seconds. This leaves time for heartbeats, the leader's lease and client
+streams, and lets new requests be batched into the next iteration."""
 RELOAD_RETRY_DELAY = 0.2
 """Seconds between attempts to reach an unresponsive store."""
 UNSETTLED_PAUSE = 0.1
@@ -53,8 +56,8 @@ MAX_ATTEMPTS = 5
 
 Mutation = Callable[[Transaction], T]
 Observer = Callable[[int, Sequence[Changed]], None]
-"""Called after every commit with the revision and its changes, at their final versions. The state then shows exactly
-what is committed. Must not block."""
+"""A callback that runs after every commit. It gets the store revision and the changed objects, with their new version
+numbers. During the call, the in-memory state has no uncommitted changes. It must not block."""
 
 
 @dataclass(slots=True)
@@ -81,9 +84,12 @@ class Controller:
         one_member: Callable[[], bool] = bool,
         publish: Callable[[int], None] = lambda revision: None,
     ) -> None:
-        """Create the control loop. `confirm` verifies that this manager is still the leader (`Leadership.confirm`).
-        `set_forward` extends pending waits after the clock jumped forward by some seconds. `publish` is called with the
-        store revision for which `read_latest` can answer from memory, or with 0 while it cannot."""
+        """Create the control loop.
+
+        `confirm` verifies that this manager is still the leader (`Leadership.confirm`). `set_forward` is called when
+        the system clock has jumped forward, with the size of the jump in seconds; it shifts stored timestamps so that
+        timeouts do not expire early. `publish` is called with the current store revision whenever `read_latest` can
+        answer from memory without contacting the store, and with 0 when it cannot."""
         self._store = store
         self.state = state
         self._clock = clock
@@ -97,7 +103,7 @@ class Controller:
         self._wakeup = asyncio.Event()
         self._observers: list[Observer] = []
         self._settled = asyncio.Event()
-        """Set, and then replaced, when waiting reads may proceed."""
+        """Wakes the readers that wait for a commit to finish. Each time it is set, a fresh event takes its place."""
         self._in_round = False
         self._closed = False
         self._reload_needed = True
@@ -257,9 +263,9 @@ class Controller:
         self._succeeded(accepted)
 
     def _time(self) -> float:
-        """Return the time for this iteration of the control loop, which never decreases unless the system clock was set
-        back. In that case every object is reconciled again, because timers and stored timestamps are now in the
-        future."""
+        """Return the current time for this iteration of the control loop. Backward steps of the system clock up to
+        `CLOCK_TOLERANCE` are hidden: the previous time is returned. After a larger step, the earlier time is accepted
+        and every object is reconciled again, because timers and stored timestamps are now in the future."""
         now, running = self._clock.now(), self._clock.monotonic()
         gone = now - self._latest
         if gone < -CLOCK_TOLERANCE:
@@ -273,7 +279,8 @@ class Controller:
         return self._latest
 
     def _compensate_clock_jump(self, now: float) -> None:
-        """Extend pending waits after the clock jumped forward, so that they are not cut short."""
+        """Shift stored timestamps after the system clock jumped forward, so that running timeouts do not expire
+        early."""
         if self._clock_jump and self._set_forward is not None:
             transaction = Transaction(self.state, now)
             self._set_forward(transaction, self._clock_jump)
@@ -295,8 +302,9 @@ class Controller:
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
-        """Roll back the uncommitted changes after a commit failed. If the changes were split into several transactions
-        and the first was committed, the requests have succeeded, because it holds their changes."""
+        """Roll back the uncommitted changes after a commit failed, and fail or requeue the `accepted` requests. If the
+        changes were split into several transactions and the first one was committed, the requests succeed instead,
+        because all of their own changes were in that transaction."""
         self.state.rollback()
         self._reload_needed = True
         log.warning("could not commit the control loop's changes to the store: %s", error)
@@ -400,7 +408,8 @@ _Final = Mapping[tuple[Kind, str], Object]
 
 
 def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
-    """Return the objects whose staged value equals the committed one. They keep their committed version."""
+    """Return the committed form of the objects that were staged without any real change. Nothing was written for them,
+    so they keep their version number."""
     return [
         before
         for kind, id, before, after in staged

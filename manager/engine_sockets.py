@@ -36,8 +36,8 @@ class EngineSockets:
         locked: bool = False,
         revision: SharedRevision | None = None,
     ) -> None:
-        """`control` is the gRPC address of this manager's control API. `locked` is true while it waits for its unlock
-        key."""
+        """`control` is the gRPC address of this manager's control API. `locked` is true while the manager waits for its
+        unlock key (autolock)."""
         self._config = config
         self._control = control
         self._locked = locked

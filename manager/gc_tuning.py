@@ -1,9 +1,9 @@
-"""Keeps the garbage collector from scanning the cluster's objects.
+"""Keeps Python's garbage collector from scanning the objects of the cluster state.
 
 They are frozen dataclasses without cycles, so reference counting frees them. A full collection would still scan them
 all, blocking the manager for about a second at 30,000 tasks. Automatic full collections are therefore disabled.
-Instead, after a number of changes, the new objects are collected and then frozen (`gc.freeze`), which excludes them
-from later collections."""
+Instead, after a number of changes, one collection is run, and the objects that survive it are excluded from later
+collections (`gc.freeze`)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Routes calls for the leader's services, on every manager.
+"""Runs on every manager, and routes calls to the gRPC services that only the leader implements.
 
-On the leader, a call goes to its handler, and streams end when leadership is lost. On another manager, a user's call is
-forwarded to the leader, so that any manager can answer any command. A node, which is identified by its certificate, is
-redirected to the leader instead. During an election, calls wait a few seconds for the result."""
+On the leader, a call goes to the local handler, and streams end when leadership is lost. On another manager, a user's
+call is forwarded to the leader, so that any manager can answer any command. A node's agent, which is identified by its
+certificate, is told to connect to the leader instead. During an election, calls wait a few seconds for the result."""
 
 from __future__ import annotations
 
@@ -152,7 +152,8 @@ class LeaderProxy:
         return None
 
     def _with_etcd_failure(self, error: Unavailable) -> Unavailable:
-        """Return the error with the recent failure of this manager's etcd appended, which is its likely cause."""
+        """Return the error with the recent failure of this manager's etcd appended, if there was one, because that
+        failure has probably caused the error."""
         failure = self._etcd_failure()
         return Unavailable(f"{error} (this manager: {failure})") if failure else error
 

@@ -51,8 +51,9 @@ from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, ProxyRepor
 log = logging.getLogger(__name__)
 
 LEASE = 3.0
-"""The minimum seconds for which an unresponsive leader keeps its leadership, which allows for stalls on a busy machine.
-A leader that is really gone loses it sooner (`manager.raft.liveness`)."""
+"""The minimum duration, in seconds, of the leadership lease, which lets a leader on a busy machine stall without being
+replaced. If the leader's process or machine is found to be dead, it is replaced without waiting for the lease to expire
+(`manager.raft.liveness`)."""
 SINGLE_MANAGER_LEASE = 30.0
 """The duration of the leadership lease while the cluster has only one manager. It is longer than usual, because
 renewing the lease is the largest cost of an idle manager."""
@@ -116,8 +117,8 @@ class ControllerStore:
 
 
 async def lead(context: LeaderContext, leadership: Leadership) -> bool:
-    """Act as the leader until leadership is lost. Returns True if this manager resigned, so that the next leader can
-    remove it from the Raft group. Raises any error that made leading impossible."""
+    """Act as the leader until leadership is lost. Returns True if this manager gave up leadership because it is being
+    demoted; the next leader then removes it from the Raft group. Raises any error that made leading impossible."""
     resigned = False
     meter, proxies = Meter(), dict[str, ProxyReport]()
     all_reconcilers = (

@@ -83,8 +83,8 @@ class Manager:
     def __init__(
         self, config: NodeConfig, vault: Vault, sealer: Sealer, etcd: EtcdProcess | None = None
     ) -> None:
-        """`vault` stores the keys of `sealer`, and is already unlocked. `etcd` is already running if this manager has
-        just joined."""
+        """`sealer` encrypts the data in the store. `vault` holds its keys, and is already unlocked. `etcd` is given if
+        that process is already running, because this manager has just joined."""
         self._config = config
         self._clock = SystemClock()
         self._vault = vault

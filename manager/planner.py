@@ -72,7 +72,8 @@ def stamped(obj: Object, now: float, version: int | None = None) -> Object:
 
 
 _HEAP_SLACK = 64
-"""How many superseded timers the heap may hold, beyond one per active timer, before it is rebuilt."""
+"""Replaced and cancelled timers stay in the heap as stale entries. The heap is rebuilt when these outnumber the active
+timers by more than this."""
 
 
 class Timers:
@@ -83,8 +84,9 @@ class Timers:
         self._at: dict[tuple[int, Key], float] = {}
 
     def replace(self, index: int, reconciled: Iterable[Key], plan: Plan) -> None:
-        """Update one reconciler's timers from its plan. A work key that was reconciled and has no `wake` entry loses
-        its timer. A key that was not reconciled keeps its timer if that is earlier than the plan's."""
+        """Update the timers of the reconciler at `index` from its plan. For a work key in `reconciled`, the time in
+        `plan.wake` replaces the timer; if the plan has none, the timer is cancelled. For any other work key, the plan
+        can only set a new timer or bring one forward."""
         answered = set(reconciled)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
@@ -119,8 +121,8 @@ class Timers:
 
 
 class Planner:
-    """Runs the reconcilers over a staged state. This is the pure half of the control loop, shared with the
-    simulation."""
+    """Runs the reconcilers on the in-memory cluster state and stages their changes. This is the part of the control
+    loop that does no I/O, so the simulation tests use it too."""
 
     def __init__(self, state: State, reconcilers: Sequence[Reconciler]) -> None:
         self._state = state

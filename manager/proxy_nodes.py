@@ -8,13 +8,13 @@ from pyswarm.validation.constraints import node_matches
 
 
 def supports_domains(node: Node) -> bool:
-    """Return whether the node's release knows domains. An older agent runs no proxy, and an older leader sends the
-    agents no routes, which stops all proxies."""
+    """Return whether the node's pyswarm version supports domains (0.3.0 or later). An older agent runs no reverse
+    proxy. An older manager, if it becomes the leader, sends the agents no routes, which stops all proxies."""
     return not node.description.engine_version.startswith(("0.1.", "0.2."))
 
 
 def runs_proxy(view: View, node: Node | None) -> bool:
-    """Return whether the node is to run a proxy while the cluster has a domain."""
+    """Return whether the node should run the reverse proxy, provided that some service has a domain."""
     selector = view.settings.ingress_node_selector
     return node is not None and supports_domains(node) and node_matches(selector, node)
 

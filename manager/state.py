@@ -1,8 +1,9 @@
 """The cluster's objects in memory, with indexes, and the interface for reconcilers.
 
 `State` holds the objects and updates its indexes incrementally, so a change never needs a scan. A reconciler reads a
-`View` (the state plus what earlier reconcilers planned in the same iteration of the control loop), receives work keys
-(for objects affected by a change, or due by a timer), and returns a `Plan`."""
+`View`: the state, plus what earlier reconcilers planned in the same iteration of the control loop. It is given work
+keys (`Key`), which name the objects to reconcile because they were affected by a change or their timer is due. It
+returns a `Plan` of changes."""
 
 from __future__ import annotations
 
@@ -35,8 +36,8 @@ from pyswarm.status.tasks import slot_key
 ObjectT = TypeVar("ObjectT", bound=Object)
 
 Key = tuple[str, str]
-"""A unit of work for a reconciler: (kind, id), such as ("service", "k3j..."). Each reconciler defines its keys in its
-`keys` method."""
+"""A work key: it names one thing for a reconciler to reconcile, as (kind, id), such as ("service",
+"k3j..."). Each reconciler defines its own in its `keys` method."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,10 +290,12 @@ _UNRECORDED = Cluster(id="")
 class Plan:
     """A reconciler's result: objects to write, objects to delete, and when to run again.
 
-    `puts` holds whole objects, made with `dataclasses.replace` from the view or new with a fresh id; each may appear
-    once. `wake` maps a key to the Unix time at which it is reconciled again even if nothing changes. The latest plan
-    for a key wins, so a planned key that is missing from `wake` loses its timer. A key that was not planned keeps an
-    earlier timer."""
+    `puts` holds whole objects, either modified copies of existing ones (`dataclasses.replace`) or new ones with a fresh
+    id. Each object may appear once.
+
+    `wake` sets timers: it maps a work key to the Unix time at which that key is reconciled again even if nothing
+    changes. For the keys that this plan has reconciled, it replaces the previous timers, so a key that is missing from
+    `wake` loses its timer. For any other key, an existing timer is kept if it is due sooner."""
 
     puts: list[Object] = field(default_factory=list[Object])
     deletes: list[Object] = field(default_factory=list[Object])

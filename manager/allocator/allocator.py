@@ -1,9 +1,11 @@
 """The allocator gives networks their subnets, services their virtual IPs and ports, and new tasks their addresses.
 
-The reconciler's work keys: `("network", id)` allocates a network or deletes a removed one, and retries what was waiting
-for it. `("service", id)` allocates a service's endpoint and then its NEW tasks, which become PENDING. `("ports", "")`
-retries the services that wait for a port. A task that cannot be allocated stays NEW, with the reason in
-`status.err`."""
+A task that cannot be allocated stays NEW, with the reason in `status.err`. The reconciler has three kinds of work key
+(`manager.state.Key`):
+
+- `("network", id)`: allocate a network or delete a removed one, and retry the services and tasks that wait for it.
+- `("service", id)`: allocate a service's virtual IPs and ports, and then its NEW tasks, which become PENDING.
+- `("ports", "")`: retry the services that wait for a port."""
 
 from __future__ import annotations
 
@@ -68,7 +70,7 @@ class _Round:
     services: dict[str, Service] = field(default_factory=dict[str, Service])
     ranges: dict[str, list[Range]] = field(default_factory=dict[str, list[Range]])
     full: dict[str, str] = field(default_factory=dict[str, str])
-    """The networks that ran out of addresses, each with the error for later tasks."""
+    """By network id, for each network that ran out of addresses: the error to give to the other tasks that need one."""
     reasons: dict[str, str] = field(default_factory=dict[str, str])
     """For each network that could not get a subnet, the reason why."""
     ingress_id: str | None = None
@@ -105,7 +107,8 @@ class Allocator:
         self.ledger = Ledger()
         self._subnets = SubnetAllocator(exclude)
         self._blocked: dict[str, None] = {}
-        """The services whose endpoint could not be allocated. Extra entries are harmless."""
+        """The ids of the services whose virtual IPs or ports could not be allocated, to be retried. An outdated entry
+        only causes a needless retry."""
 
     # ------------------------------------------------------------------------------------------ what is stale
 
@@ -139,8 +142,8 @@ class Allocator:
         return keys
 
     def _keys_after_release(self, view: View, network_ids: Iterable[str]) -> list[Key]:
-        """Return the work keys of the networks that must be reconciled again after one of their addresses was freed: a
-        task or service is waiting for an address, or the network is being removed."""
+        """Return a work key for each of these networks that must be reconciled again now that one of its addresses is
+        free. That is the case if some task or service is waiting for an address, or if the network is being removed."""
         waited_for = bool(self.ledger.new_services() or self._blocked)
         keys: list[Key] = []
         for id in network_ids:
@@ -474,8 +477,9 @@ class Allocator:
     def _reserve_addresses(
         self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner
     ) -> tuple[list[str], int]:
-        """Reserve an address in each of the network's pools for the owner. Returns them as CIDRs, and the first as an
-        integer."""
+        """Reserve an address in each of the network's pools for `owner` (a task or service). `fixed` are the static
+        addresses that the user requested. Returns all reserved addresses in CIDR notation, and also the first address
+        as an integer."""
         name = network.spec.name or network.id
         if _unallocated(network) and network.id not in work.reasons:
             self._plan_network(work, network)
@@ -575,8 +579,9 @@ def _vip_is_valid(work: _Round, vip: VirtualIP, network: Network | None) -> bool
 
 
 def _in_use(view: View, network: Network) -> bool:
-    """Return whether a service uses the network, or a task that may have a container is attached to it. A node that is
-    down does not block the removal, because it stops those tasks when it returns."""
+    """Return whether a service uses the network, or a task that may have a container is attached to it. Tasks that were
+    told to stop on a node that is down do not block the network's removal, because the node stops them when it
+    returns."""
     if view.services_on_network(network.id):
         return True
     return any(
@@ -586,7 +591,8 @@ def _in_use(view: View, network: Network) -> bool:
 
 
 def _fixed_addresses(ranges: Sequence[Range], fixed: Sequence[str], name: str) -> dict[int, int]:
-    """Map each requested address to the position of its pool."""
+    """Return the static IP addresses that the user requested (`fixed`), each under the index of the pool in `ranges`
+    that contains it."""
     requested: dict[int, int] = {}
     for text in fixed:
         try:

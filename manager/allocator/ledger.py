@@ -1,8 +1,8 @@
 """An incremental cache of which object owns each address, port and VXLAN network identifier.
 
-Nothing is stored separately: an address is in use because a task or service in the store has it. `note` marks an object
-as changed, and `sync` updates the cache from the view. This is correct even after a rolled-back round, or changes that
-were reported twice or out of order."""
+Allocations have no records of their own: an address is in use because a task or service in the store has it. `note`
+marks an object as changed, and `sync` reads the marked objects from the cluster state. The cache therefore stays
+correct even if a transaction was rolled back, or changes were reported twice or out of order."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ def is_new(task: Task) -> bool:
 
 
 def holds_addresses(task: Task) -> bool:
-    """Return whether the task still owns its addresses: until its node reports that it has finished, or it is certain
-    never to be scheduled."""
+    """Return whether the task still owns its IP addresses. It gives them up when its node reports that it has finished,
+    or when it is told to stop before it was assigned to a node."""
     state = task.status.state
     return alive(state) and (state >= TaskState.ASSIGNED or task.desired_state <= TaskState.COMPLETE)
 
@@ -156,7 +156,8 @@ class Ledger:
             self._new.setdefault(claims.pending_service_id, {})[owner[1]] = None
 
     def _index_ports(self, service_id: str, ports: tuple[PortConfig, ...]) -> None:
-        """Replace a service's ports. It may have thousands, and most of its changes leave them as they are."""
+        """Replace a service's entries in the index of published ports. Returns early if they are unchanged, because a
+        service may have thousands of ports and most changes to a service do not touch them."""
         if ports == self._indexed.get(service_id, ()):
             return
         for key in {(port.protocol, port.published_port) for port in self._indexed.pop(service_id, ())}:

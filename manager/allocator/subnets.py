@@ -193,8 +193,9 @@ class SubnetAllocator:
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
-        """Choose a free subnet from the address pools in `sources`. If `wide` is set, it is the prefix length to use
-        instead of `prefix`, but the subnet takes at most an eighth of its pool."""
+        """Choose a free subnet with the prefix length `prefix` from the address pools in `sources`. A nonzero `wide` is
+        a shorter prefix length that requests a larger subnet; the subnet is enlarged to at most an eighth of its
+        pool."""
         for text in sources:
             source = ipaddress.ip_network(text, strict=False)
             if source.version != version:

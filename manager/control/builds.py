@@ -1,7 +1,7 @@
 """Tracks the running image builds, so that the web UI and other clients can show their progress.
 
-The leader relays every build's output from its node to its client, and remembers the current step in memory. A build
-ends when its leader does, so nothing is stored."""
+The leader relays every build's output from its node to its client, and remembers the current step in memory. A change
+of leader aborts the running builds, so nothing is stored."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ class BuildTracker:
     """By id: each build and the caller who started it."""
 
     async def builds(self, request: Empty, peer: Peer) -> BuildsResponse:
-        """Return the builds that the caller has started or may view. A build without a stack needs a role for the whole
-        cluster."""
+        """Return the running builds that the caller has started or may view. To view another user's build that belongs
+        to no stack, the caller needs a role for the whole cluster."""
         access = await self.controller.read(lambda view: access_of(view, peer, self.clock.now()))
         return BuildsResponse(
             builds=tuple(

@@ -35,8 +35,8 @@ class DomainService:
         return await self.controller.read_latest(read)
 
     async def domain_ca(self, request: Empty, peer: Peer) -> DomainCAResponse:
-        """Return the cluster CA's root. The first call creates the CA, so that clients can trust it before any
-        deploy."""
+        """Return the root certificate of the cluster's own CA for domains (HTTPS). The first call creates the CA, so
+        that clients can trust it before any deploy."""
         issuer = await self.controller.submit(lambda tx: pem.cluster_ca(tx, self.seal))
         return DomainCAResponse(root=issuer.root)
 

@@ -131,7 +131,8 @@ def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
 
 
 def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
-    """Create a service without checking its ports, which is done once all services of a request are staged."""
+    """Create a service without checking for conflicts of its published ports. The caller does that check after it has
+    staged all services of the request."""
     validate.service(spec)
     check_free(tx.view, Service, spec.name)
     job = JobStatus(iteration=0, last_execution=tx.now) if spec.mode.kind in JOB_KINDS else None
@@ -183,8 +184,9 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
 def _with_new_spec(
     tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
 ) -> Service:
-    """Give the service a new spec. The current spec becomes the rollback target, unless its own update never
-    completed: the target stays the last spec that worked. A rollback swaps the two specs."""
+    """Give the service a new spec, and keep the current one as `previous_spec` for a rollback. If the update to the
+    current spec has not completed, `previous_spec` is left alone, so that it remains the last spec that worked. With
+    `rollback`, the current and previous specs are always swapped."""
     changed = replace(
         service,
         spec=spec,
@@ -210,9 +212,9 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
 
 
 def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that it is based on,
-    because clients cannot read them. Job and service must be in the same stack, so that the caller could also update
-    that service."""
+    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that it is based on.
+    The client cannot supply them, because it cannot read them. They are copied only if the job and the service are in
+    the same stack, so that a user gets no credentials from a service that they may not update."""
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
     own = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
     return with_login(spec, service if own else None)

@@ -13,9 +13,13 @@ from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
 
 
 def check_domains(view: View, service: Service) -> None:
-    """Raise Conflict if another service has one of this service's addresses, if port 80 or 443 would be both published
-    and needed by the proxies, or if a manager is too old for domains. Call it after all of a request's changes are
-    staged, so that a domain can move between services."""
+    """Raise Conflict if the service's domains cannot be served, or its ports are in the way of domains. The cases are:
+
+    - another service already uses the same host and path;
+    - a service publishes port 80 or 443, which the reverse proxies need as soon as any service has a domain;
+    - a manager runs a version that does not support domains.
+
+    Call it after all of a request's changes are staged, so that a domain can move between services."""
     spec = service.spec
     if not spec.domains and not _proxy_port(spec):
         return

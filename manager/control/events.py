@@ -161,8 +161,8 @@ class Events:
 
 
 def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
-    """Return the kinds of object to report: the `wanted` ones, or all that support every filter. Raises Invalid for an
-    unknown kind or filter."""
+    """Return the kinds of object to report events for: those in `wanted` or, if that is empty, every kind that supports
+    all of the filters. Raises Invalid for an unknown kind or filter."""
     chosen: list[Kind] = [query.kind_named(kind) for kind in sorted(wanted)]
     if chosen:
         for kind in chosen:
@@ -217,7 +217,7 @@ def matching(
 
 
 def _only_users_changed(changed: Changed) -> bool:
-    """Return whether only the users changed in the cluster record."""
+    """Return whether this is a change to the cluster record that touches only its list of users."""
     before, after = changed.before, changed.after
     if not (isinstance(before, Cluster) and isinstance(after, Cluster)) or before.users == after.users:
         return False
@@ -247,8 +247,8 @@ def user_events(entry: Commit) -> list[EventMessage]:
 
 
 def event_of(changed: Changed, revision: int, time: float, brief: View | None = None) -> EventMessage:
-    """Convert a committed change to an event. If `brief` is given (the cluster state), large fields that the client can
-    look up are left out."""
+    """Convert a committed change to an event. Pass the cluster state as `brief` to leave out the large fields that the
+    client can look up itself."""
     action = "create" if changed.before is None else "remove" if changed.after is None else "update"
     obj = changed.obj
     return EventMessage(

@@ -36,8 +36,8 @@ Key = tuple[str, str]
 
 
 class Images:
-    """Resolves image names by asking the nodes' agents. It may read slightly stale state, because the commit that
-    follows a lookup confirms that this manager is still the leader."""
+    """Resolves image names to digests by asking the nodes' agents. It reads the cluster state without first confirming
+    that this manager is still the leader. That is safe, because the commit that follows a lookup fails if it is not."""
 
     def __init__(self, controller: Controller, command: Command) -> None:
         self._controller = controller
@@ -46,10 +46,12 @@ class Images:
     async def pinned(
         self, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Return the specs with their images pinned to digests and with the images' platforms, and warnings.
+        """Pin each spec's image to a digest, and record the platforms that the image supports. Returns the new specs
+        and a list of warnings.
 
         With `keep`, a service whose image name is unchanged keeps its digest if the name cannot be resolved. Raises
-        Invalid if a missing image would replace a running one, or if no node has an image's platform."""
+        Invalid if a running service would be updated to an image that cannot be found, or if no node has a platform
+        that an image supports."""
         services = await self._controller.read(lambda view: _services(view, specs))
         if resolve == "never":
             return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
@@ -141,8 +143,9 @@ class Images:
         return await self._ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
     async def _builds(self, image: str) -> list[Resolved]:
-        """Ask each manager's node for a built image of this name, since users build on whichever manager they are
-        connected to. With one manager, the leader's own lookup covers this."""
+        """Ask each manager's node whether it has built an image of this name, since users build on whichever manager
+        they are connected to. Returns [] if there is only one manager, because `_resolve` asks the leader's node
+        anyway."""
 
         def managers(view: View) -> list[str]:
             return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]

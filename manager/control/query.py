@@ -249,8 +249,8 @@ def in_use(obj: Object, view: View) -> bool:
 
 
 def services_with_volume(view: View, volume: Volume) -> list[Service]:
-    """Return the services that use the volume. A per-slot volume (one volume per replica) is unused only after the
-    service was scaled down below its slot."""
+    """Return the services that use the volume. A per-slot volume (one volume per replica) counts as used until the
+    service is scaled down so far that this replica no longer exists."""
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
         return [s for s in view.services() if _mounts(s, name)]

@@ -42,8 +42,8 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
 
 
 def _has_failed(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot (replica) needs a retry: its last task of the current spec failed, and no replacement
-    task has passed its restart delay."""
+    """Return whether the slot (replica) needs a retry: its last task of the current spec failed, and it has either no
+    replacement task or only one that cannot start yet (see `_held_back`)."""
     service = context.service
     if is_job(service) and completed(slot):
         return False

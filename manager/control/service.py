@@ -138,14 +138,15 @@ class ManagerInfo:
     """Signs an administrator's client certificate. Takes the cluster, a name and a CSR (PEM), and returns the
     certificate (PEM)."""
     sign_user: Callable[[Cluster, str, str], str]
-    """Signs a client certificate for the user with this id."""
+    """Signs a registered user's client certificate. Takes the cluster, the user's id and a CSR (PEM), and returns the
+    certificate (PEM)."""
     trust: Callable[[Cluster], str]
     """Returns the currently trusted roots (PEM)."""
     begin_rotation: Callable[[Cluster, RotateCARequest], Cluster]
     """Returns the cluster record with a new root CA next to the current one. May block for seconds."""
     locked: Callable[[Cluster, bool], Cluster]
-    """Returns the cluster record with an unlock key if autolock is on, and generates a new key if its second argument
-    is true."""
+    """Applies the autolock setting to a cluster record: returns it with an unlock key if autolock is on, and without
+    one otherwise. If the second argument is true, a new key replaces the existing one."""
     unlock_key: Callable[[Cluster], str]
     """Returns the unlock key as text, or "" without autolock."""
     inner_socket: str = ""
@@ -313,9 +314,9 @@ class Control:
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Pin the specs' images to digests (see `Images.pinned`). The lookup uses the existing services' registry
-        credentials, so it is skipped if the caller does not own all of these services; such a request is refused later
-        anyway."""
+        """Pin the specs' images to digests (see `Images.pinned`). The registry lookup uses the existing services'
+        credentials, so it is skipped unless the caller is an operator of all of these services. A request from any
+        other caller is refused later anyway."""
 
         def caller_owns_all(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
@@ -514,7 +515,8 @@ class Control:
 
     async def issue_client(self, request: IssueClientRequest, peer: Peer) -> IssueClientResponse:
         """Issue a client certificate. Users can request one only for themselves; administrators can request one for any
-        user. An administrator who is not a registered user and names no user gets an unrestricted certificate."""
+        user. If the request names no user and the caller has no user account (for example root on the local socket),
+        the certificate grants unrestricted access."""
         cluster, user = await self._controller.read_latest(
             lambda view: (_cluster(view), self._client_of(view, request.user, peer))
         )

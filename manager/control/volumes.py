@@ -159,7 +159,8 @@ _NO_BACKUP = (
 
 
 def forget_copies(tx: Transaction, volume: Volume) -> None:
-    """Remove a deleted volume from the nodes' records, so that a new volume with the same name starts fresh."""
+    """Remove a deleted volume's name from the volume list in each node's record, so that a new volume with the same
+    name starts fresh."""
     for node in list(tx.view.nodes()):
         description = node.description
         if volume.spec.name in description.volumes:
@@ -220,8 +221,9 @@ def _note(view: View, service: Service, mount: Mount) -> str:
 
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
-    """Return deploy warnings for volumes with replication or backups: when only some volumes of a consistency group are
-    protected, and when each copy will pause the service for long."""
+    """Return deploy warnings for volumes that have replication or backups. A warning is given if other volumes of the
+    same consistency group lack that protection, or if the service will be paused for a long time whenever the volume is
+    copied."""
     found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
     notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
     return list(dict.fromkeys(notes))

@@ -17,8 +17,9 @@ from pyswarm.objects import GitSource
 
 
 def confined(view: View, command: NodeCommand) -> NodeCommand:
-    """Return the command to send for an administrator's build. A build of a repository's commit goes to that stack's
-    sandbox, unless the repository was connected with --privileged. Other users' builds are sandboxed already
+    """Return the node command that runs an image build requested with administrator rights. If the build is for a
+    deploy from git, it is redirected to that stack's build sandbox, unless the repository was connected with
+    --privileged. Any other build command is returned unchanged. Builds by non-administrators are sandboxed elsewhere
     (`manager.control.auth.builds`)."""
     stack = read(BuildSubject, command.args).stack
     if not stack:
@@ -54,7 +55,7 @@ def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
 
 
 def _full_name(image: str) -> str:
-    """Return one spelling for all references to an image's tag."""
+    """Return the image reference in a canonical form, so that different spellings of the same tag compare equal."""
     try:
         return parse(image).made_name
     except Invalid:

@@ -45,7 +45,8 @@ RETRY_DELAY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
 error is stored for users to see, and it is retried at the poll interval, or every `SLOW_RETRY` seconds if polling is
 off."""
 MAX_ERROR, MAX_WARNINGS, MAX_BROKEN = 3000, 20, 10
-"""The most that a source stores: characters of an error, warnings, and broken commits."""
+"""Limits on what a stack's `GitSource` record stores: the length of an error message, the number of warnings, and the
+number of commits that could not be deployed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,20 +236,23 @@ def _connection(source: GitSource) -> object:
 
 
 def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
-    """Return the `_connection` of each stack that has a repository, and the stacks that may be checked now."""
+    """Return the connection settings (see `_connection`) of each stack that has a repository, and the names of the
+    stacks whose repository may be polled now."""
     found = list(view.all(GitSource))
     return {each.id: _connection(each) for each in found}, {s.id for s in found if sources.may_start(view, s)}
 
 
 def _start_attempt(commit: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Start an attempt to deploy the commit, unless it was deployed, or following was paused, during the fetch."""
+    """Record that a deploy of the fetched commit is starting. Nothing starts if, during the fetch, the commit was
+    deployed or automatic deploys were paused, unless a user has requested this deploy."""
     if not source.requested and (commit == source.commit or not sources.following(source)):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 
 
 def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Store the error of a failing check. A deploy that a user requested stays pending only if the stack is polled."""
+    """Store the error of a failed poll of the repository. If a user has requested a deploy, the request is kept for the
+    next poll, or dropped if the stack has no automatic deploys."""
     return replace(
         sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
     )

@@ -136,7 +136,8 @@ class Remote:
         raise GitFailed(f"{self.settings.url} has no {wanted}: choose one with --ref")
 
     async def fetch(self, head: Head, directory: Path) -> tuple[str, str]:
-        """Fetch the ref into a new repository. Return its commit, which may be newer than `head`'s, and the subject."""
+        """Fetch the ref into a new repository. Returns the commit's id and its subject line. The commit may be newer
+        than the one in `head`, if someone has pushed since."""
         await self._git("init", "--quiet", "--bare", "--template=", str(directory))
         source = ("--quiet", "--no-tags", "--", self.settings.url, head.ref)
         try:

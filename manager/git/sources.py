@@ -1,5 +1,5 @@
-"""The rules for a stack's connection to a git repository (`GitSource`): when the repository is polled, which
-permissions it has, and how deploys and rollbacks update the record."""
+"""The rules for a stack's connection to a git repository (the `GitSource` record): when the repository is polled, with
+which permissions its commits are deployed, and how deploys and rollbacks update the record."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ def may_start(view: View, source: GitSource) -> bool:
 
 
 def idle(source: GitSource) -> GitSource:
-    """Return the source with any pending or running deploy cancelled. The leader then refuses that job's deploy."""
+    """Return the `GitSource` record with any pending or running deploy cancelled. If a child process is still building
+    that commit, the leader will refuse its deploy request."""
     return replace(source, requested=False, attempt="", preparing="")
 
 
@@ -58,8 +59,8 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
 
 
 def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
-    """Deploy the commit of the source's current attempt, and mark it as done in the same transaction. Whatever happens
-    to the leader, a commit is therefore deployed once."""
+    """Deploy the commit that the stack's `GitSource` is preparing, and record it as deployed in the same transaction. A
+    commit is therefore deployed only once, even if the leader fails."""
     source = tx.view.get(GitSource, request.stack)
     if source is None or source.attempt != request.release.git_attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
@@ -84,7 +85,8 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:
-    """Add a warning to a manual deploy if the stack follows a repository, whose next commit will replace it."""
+    """Add a warning to the response of a manual deploy if the stack is deployed automatically from git, because the
+    next commit will overwrite the manual deploy."""
     source = view.get(GitSource, stack)
     if source is None or not following(source):
         return response

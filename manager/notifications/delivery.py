@@ -36,8 +36,8 @@ class NotDelivered(PyswarmError):
 
 
 async def send(url: str, notice: Notice | None) -> str:
-    """Send the message in a child process; with None, only validate the URL. Returns the name of the URL's service,
-    such as Slack. Raises Invalid for a bad URL, and NotDelivered."""
+    """Send the notification in a child process. If `notice` is None, only validate the URL. Returns the name of the
+    URL's service, such as Slack. Raises Invalid for a bad URL, and NotDelivered if sending fails."""
     message = notice and {"title": notice.title, "body": notice.body, "level": notice.level}
     request = json.dumps({"url": url, "message": message}).encode()
     try:

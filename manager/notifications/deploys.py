@@ -14,8 +14,9 @@ LOG_LINES = 5
 
 
 def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice]]:
-    """Yield the revisions that ended after `since` and whose message is due, oldest first. The message about a failed
-    revision waits for the end of its automatic rollback, and reports both."""
+    """Yield each stack revision that ended after `since` and has not been reported yet, with its notification, oldest
+    first. A failed revision is held back until its automatic rollback has ended, so that one notification reports
+    both."""
     ended = (each for each in view.all(StackRevision) if each.state in ("succeeded", "failed"))
     due = (
         each

@@ -1,4 +1,5 @@
-"""Each channel's queue of messages. A message is queued in the same transaction that marks its cause as reported."""
+"""The queue of unsent messages of each notification channel. The transaction that queues a message also marks the
+deploy or problem as reported."""
 
 from __future__ import annotations
 

@@ -33,7 +33,8 @@ from pyswarm.status.volume_state import failures, late
 CRASH_LOOP_THRESHOLD = 3
 """The number of consecutive failures of one replica that count as a crash loop."""
 _CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
-"""The node health checks whose mere warnings are reported too, each with its notification topic."""
+"""The node health checks for which even a warning causes a notification, each mapped to its notification topic. Other
+checks cause one only for severe problems."""
 _EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)
 
 
@@ -42,7 +43,8 @@ class Problem:
     key: str
     """Identifies the problem for as long as it lasts."""
     notice: Notice | None = None
-    """None if the state is unclear: it neither opens an incident nor resolves an open one."""
+    """The notification to send. None if it is unclear whether the problem exists right now; no incident is then opened,
+    and an open one is not resolved."""
     log_task_id: str = ""
     """The id of a task whose last log lines belong in the message."""
 

@@ -27,7 +27,8 @@ log = logging.getLogger(__name__)
 PERIOD = 5.0
 """Seconds between scans for problems. No scan runs while the cluster has no notification channel."""
 OPEN_AFTER, RESOLVE_AFTER = 15.0, 30.0
-"""The seconds for which a problem must last to be reported, and must be gone to be resolved."""
+"""A problem is reported once it has lasted `OPEN_AFTER` seconds, and counts as resolved once it has been gone for
+`RESOLVE_AFTER` seconds."""
 BATCH_SIZE = 20
 """The most revisions that are reported in one transaction."""
 

@@ -1,8 +1,8 @@
 """The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
-`reconcilers` lists them in the order in which they run within a round: clock correction; volumes; eviction from
-nodes; autoscaling; canaries; services; cron; rebalancing; garbage collection; root CA rotation; and domains'
-certificates. The allocator and the scheduler run after them."""
+`reconcilers` lists them in the order in which they run in each iteration of the leader's control loop: clock
+correction; volumes; eviction from nodes; autoscaling; canaries; services; cron; rebalancing; garbage collection; root
+CA rotation; and domains' certificates. The allocator and the scheduler run after them."""
 
 from __future__ import annotations
 

@@ -1,9 +1,11 @@
 """Autoscaling: adjusts a service's replicas to its usage, by the rules of Kubernetes' HorizontalPodAutoscaler.
 
-Every `PERIOD`, each running task's usage is compared with its target. The recommendation is ceil(tasks * usage /
-target), the largest over all targets; a deviation within 10% changes nothing. Tasks without metrics count as idle when
-scaling up, and as on target when scaling down. Scaling up is immediate, but limited to twice the replicas or 4 more.
-Scaling down goes to the highest recommendation of the last `cooldown` seconds."""
+Every `PERIOD` seconds, the running tasks' average usage is compared with each target (CPU, memory or another metric).
+The recommended replica count is ceil(tasks * usage / target), for the target that gives the largest count. A deviation
+within 10% changes nothing. Tasks without metrics count as idle when scaling up, and as on target when scaling down.
+
+Scaling up is immediate, but one step at most doubles the replicas or adds 4, whichever is more. Scaling down goes no
+lower than the highest count recommended in the last `cooldown` seconds."""
 
 from __future__ import annotations
 
@@ -40,7 +42,8 @@ class Meter(Mapping[str, TaskUse]):
 
     def __init__(self) -> None:
         self.stats: Mapping[str, ContainerStats] = {}
-        """The latest stats by task id. The dispatcher puts its own mapping here."""
+        """The latest stats by task id. The leader replaces this with the dispatcher's mapping, which the agents'
+        reports keep current."""
         self._before: dict[str, ContainerStats] = {}
         self._use: dict[str, TaskUse] = {}
 
@@ -79,8 +82,7 @@ STALE_AFTER = 4 * PERIOD
 
 
 class Autoscaler:
-    """The reconciler that sets `autoscale_status` for services with autoscaling. Its work keys are `("service", id)`.
-
+    """The reconciler that sets `autoscale_status`, and with it the replica count, for each service with autoscaling.
     `use` maps a task's id to its resource usage; the caller keeps it up to date."""
 
     def __init__(self, use: Mapping[str, TaskUse]) -> None:
@@ -137,7 +139,8 @@ class Autoscaler:
 
 @dataclass(frozen=True, slots=True)
 class _Target:
-    """One metric and its target value. A ratio of 1.0 is on target."""
+    """One autoscaling metric and its target value. `of` returns a task's usage divided by the target, so 1.0 means on
+    target."""
 
     kind: str
     value: float

@@ -2,8 +2,8 @@
 is rolled back.
 
 `manager.orchestrator.update` begins the phase, and starts a few tasks of the new version next to the old ones. The only
-stored state is `Service.in_canary`. The duration counts from when the first new task ran, and the proxies count
-requests by task, so a new leader reaches the same decision."""
+stored state is `Service.in_canary`. A new leader still reaches the same decision, because the phase is timed from when
+the first new task reached RUNNING, and the request counters are kept by the proxies."""
 
 from __future__ import annotations
 
@@ -24,15 +24,16 @@ from pyswarm.status.up_to_date import up_to_date
 CHECK_PERIOD = 2.0
 """Seconds between checks of the counters, which is how often agents report them."""
 REPORT_WAIT = 30.0
-"""Seconds by which the phase is extended while a proxy has not reported, as after a change of leader."""
+"""Seconds by which the canary phase is extended if some node's proxy has not yet reported its request counters, for
+example after a change of leader."""
 MIN_ERRORS = 5
 """The fewest errors that can roll a canary back before its duration is over."""
 _SIGMAS = 3.0
 
 
 def promoted(service: Service, now: float, untested: Reason | None = None) -> Service:
-    """Return the service with its canary phase ended, so that its update continues. `untested` tells the user why the
-    phase proved nothing."""
+    """Return the service with its canary phase ended, so that its update continues. If the new version could not be
+    tested, for example because it got no requests, `untested` gives the reason to show to the user."""
     status = service.update_status
     if status is not None and status.state == "updating":
         status = replace(status, progressed_at=now, canary_untested=untested)
@@ -40,7 +41,9 @@ def promoted(service: Service, now: float, untested: Reason | None = None) -> Se
 
 
 def clearly_above(errors: int, requests: int, limit: float) -> bool:
-    """Return whether the errors exceed the rate `limit` by more than chance explains: three standard deviations."""
+    """Return whether the number of errors is more than three standard deviations above what the error rate `limit`
+    would give for this many requests, so that chance is an unlikely explanation. Always False for fewer than
+    `MIN_ERRORS` errors."""
     return errors >= MIN_ERRORS and errors > requests * limit + _SIGMAS * math.sqrt(
         requests * limit * (1 - limit)
     )

@@ -1,14 +1,15 @@
-"""Corrects clock skew: stored times that lie in the future, because the clock was set back or a previous leader's clock
-was ahead.
+"""Corrects stored timestamps that lie in the future, because the clock was set back or a previous leader's clock was
+ahead.
 
-Otherwise restarts, updates, cron jobs and backups would wait until that time, and a slot would mistake an exited task
-for its newest. All future times are moved back by the same amount, until the latest one is now, so their order and
-intervals are kept.
+Without this, restarts, updates, cron jobs and backups would wait until that future time, and an exited task would look
+newer than its replacement. All future timestamps are moved back by the same amount, chosen so that the latest one
+becomes the current time. Their order and intervals are kept.
 
-A job's last run time is left unchanged for a while. A machine without a hardware clock boots with a time in the past,
-and would run the job twice once its clock is set.
+A cron job's last run time is corrected only after `STABLE_AFTER` seconds, in case it is the clock that is wrong. A
+machine without a hardware clock boots with a time in the past, and an immediate correction would make the job run twice
+once the clock is set.
 
-This runs when a leader starts, and when the controller sees the clock go back. Keys: `("clock", "")`."""
+This reconciler runs when a leader starts, and when the controller sees the clock go back."""
 
 from __future__ import annotations
 

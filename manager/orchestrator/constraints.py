@@ -1,9 +1,9 @@
 """Evicts tasks from nodes that are down, drained or removed, or that no longer meet the tasks' requirements.
 
-An evicted task gets the desired state SHUTDOWN, and its service then creates a successor. Tasks on a node that was
+An evicted task gets the desired state SHUTDOWN, and its service then creates a replacement. Tasks on a node that was
 removed, or has been down for a day, become ORPHANED: no further status is expected for them.
 
-Keys: `("node", id)`. When a service's constraints change, all nodes that have its tasks are checked."""
+Each node is reconciled separately. When a service's constraints change, all nodes that have its tasks are checked."""
 
 from __future__ import annotations
 
@@ -95,8 +95,9 @@ class ConstraintEnforcer:
 
 
 def _constraints_changed(before: Service, after: Service) -> bool:
-    """Return whether different constraints now apply to the service's tasks: the constraints were changed, or the
-    update that was rolling them out has changed state."""
+    """Return whether the service's tasks must be checked against its placement constraints again. That is the case if
+    the placement has changed, or if the state of the service's update has: during an update, old tasks may stay under
+    their old constraints."""
     previous, current = before.update_status, after.update_status
     ended = (previous.state if previous is not None else "") != (current.state if current is not None else "")
     return ended or before.spec.task.placement != after.spec.task.placement
@@ -116,8 +117,9 @@ def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list
 
 
 def _earlier_reader_nodes(view: View, volume: Volume) -> list[str]:
-    """Return the ids of the other nodes whose tasks had mounted the volume before it got a home node. A volume gets its
-    home node when the first task that writes to it is placed."""
+    """Return the ids of the nodes, other than the volume's new home node, that have tasks of services that mount the
+    volume. Read-only tasks may have been placed there earlier, because the volume had no home node until a task that
+    writes to it was placed."""
     tasks = (t for s in view.services_with_volume(volume.spec.name) for t in view.tasks_of_service(s.id))
     return sorted({t.node_id for t in tasks if t.node_id and t.node_id != volume.node_id})
 
@@ -174,10 +176,11 @@ def _evict_from_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task
 
 
 def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list[Task]:
-    """Return the node's tasks that violate their constraints or exceed its CPU, memory or generic resources.
+    """Return the node's tasks that must be evicted: they violate their placement constraints, need a volume that is on
+    another node, or no longer fit in the node's CPU, memory or generic resources.
 
-    A task is checked against its service's current placement, not the one it was created with. The oldest tasks keep
-    their resources."""
+    A task is checked against its service's current constraints, not those that it was created with. If resources are
+    short, the oldest tasks stay."""
     cpus = node.description.resources.nano_cpus
     memory = node.description.resources.memory
     named, counted = _generic_of(node)
@@ -202,7 +205,8 @@ def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list
 
 
 def _has_volumes(view: View, node: Node, task: Task) -> bool:
-    """Return whether all of the task's volumes that have a home node are on this node."""
+    """Return whether this node has the data of all volumes that tie the task to a node, that is, whether it is their
+    home node."""
     return all(node_id == node.id for _, node_id in Homes(view).of(task))
 
 

@@ -1,8 +1,9 @@
-"""Cron jobs: starts a job's next iteration on its schedule.
+"""Cron jobs: starts a job's next run (iteration) on its schedule.
 
 Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is caught up, and only if it is not older
-than `starting_deadline`. With `concurrency: forbid`, a due run waits for the previous one under the same deadline, but
-not for its retries: a run that is waiting to be retried is given up."""
+than `starting_deadline`. With `concurrency: forbid`, a run that is due waits until the previous run has finished, and
+is skipped if that takes longer than `starting_deadline`. If the previous run has failed and is only waiting for a
+retry, it is abandoned and the new run starts."""
 
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ from pyswarm.validation.schedules import parse
 
 
 class CronOrchestrator:
-    """Starts the iterations of cron jobs. Keys: `("service", id)`."""
+    """The reconciler that starts each cron job's next run (iteration) when it is due."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj

@@ -34,7 +34,7 @@ _CONDITIONS = {
 
 
 def unmet(view: View, service: Service) -> Reason | None:
-    """Return the dependencies that are not met; None when the service's tasks may start."""
+    """Return a reason that lists the service's unmet `depends_on` conditions, or None if its tasks may start."""
     causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))]
     return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
 

@@ -1,9 +1,10 @@
 """Moves tasks off a drained node without downtime.
 
-The update order `start-first` means that two tasks of a slot may run concurrently. When such a task's node is drained,
-its successor is started first (`rollout="moving"`), and the old task is stopped once the successor runs (see
-`slots.settle`). The old task is stopped anyway if no node can run the successor, if the successor fails, or if it is
-not running within START_TIMEOUT. All other tasks are stopped immediately, as in Swarm."""
+This applies to services with the update order `start-first`, which allows two tasks of one replica to run at the same
+time. The replacement task is started on another node first (marked with `rollout="moving"`), and the old task is
+stopped once the replacement runs (see `slots.settle`). The old task is stopped anyway if the replacement fits on no
+node, fails, or is not running within START_TIMEOUT. The tasks of other services are stopped immediately, as in
+Swarm."""
 
 from __future__ import annotations
 
@@ -67,15 +68,15 @@ def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
 
 
 def _still_starting(successor: Task, now: float) -> bool:
-    """Return whether a replacement task is still expected to start. A task that has an error and no node could not be
-    scheduled, so it is not."""
+    """Return whether a replacement task is not running yet but may still start within `START_TIMEOUT`. Returns False if
+    the scheduler has found no node for it."""
     lost = not successor.node_id and successor.status.err
     return not running(successor) and not lost and now < successor.meta.created_at + START_TIMEOUT
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
-    """Return the slot (replica) as it will be after the drained node's not-yet-running tasks have been told to stop.
-    The replacement task has to wait for these tasks too."""
+    """Return a copy of the slot (replica) in which the tasks that are still starting on the drained node are marked as
+    told to stop. The drain is about to stop them, and the replacement task must wait until they have stopped."""
     tasks = [
         replace(t, desired_state=TaskState.SHUTDOWN)
         if live(t) and t.node_id == node.id and not running(t)

@@ -50,8 +50,8 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def _superseded(context: ServiceContext, tasks: Sequence[Task]) -> bool:
-    """Return whether these tasks belong to an earlier run of the job that was waiting to retry, and has been replaced
-    by the current run."""
+    """Return whether these tasks, of an earlier run of a cron job with `concurrency: forbid`, are only waiting for a
+    retry. Such a run is abandoned in favor of the current run."""
     cron = context.service.spec.cron
     return cron is not None and cron.concurrency == "forbid" and only_retrying(tasks)
 
@@ -69,8 +69,8 @@ def by_iteration(tasks: Sequence[Task]) -> dict[int, list[Task]]:
 
 
 def _outdated(context: ServiceContext, tasks: Sequence[Task]) -> bool:
-    """Return whether the job has changed since this iteration's tasks were created. A cron job waits for its next
-    run."""
+    """Return whether the job must run again, because its spec has changed since these tasks were created. Always False
+    for a cron job, which uses the new spec at its next scheduled run."""
     return context.service.spec.cron is None and any(not context.clean(task) for task in tasks)
 
 

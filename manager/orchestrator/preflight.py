@@ -1,10 +1,10 @@
-"""Runs a preflight check for a replacement task (successor) that can be scheduled only after the old task has stopped.
-Does no I/O.
+"""Checks that a replacement task could start (a preflight check), in the case where it cannot be scheduled until the
+old task has stopped. Does no I/O.
 
-A successor that needs the old task's host port, reservation or address has no node yet, so it cannot be prepared like
-other tasks. Instead, the update sets `preflight_for` on the old task. That task's node pulls the successor's images,
-checks its bind mounts, and reports the result in the old task's status. The old task is stopped only after a
-success."""
+An update normally prepares the replacement on its node before it stops the old task. But a replacement that needs the
+old task's host port, reserved resources or IP address has no node yet. For such a task, the update sets `preflight_for`
+on the old task. The old task's node then pulls the replacement's images, checks its bind mounts, and reports the result
+in the old task's status. The old task is stopped only if the check passes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,8 @@ def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> b
 
 
 def suspend(context: ServiceContext, slot: Slot, successor: Task) -> None:
-    """Stop showing the replacement task as being prepared, because it cannot replace the old task at the moment."""
+    """Clear the replacement task's "waiting for the preflight check" reason. Called when stopping the old task would
+    not currently help the replacement to get a node."""
     if in_preflight(successor):
         context.put(slot, with_waiting(successor, None))
 

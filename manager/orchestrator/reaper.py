@@ -1,10 +1,13 @@
 """Deletes records: removed tasks that have stopped, task history beyond the limit, and removed services.
 
-A node that is down does not delay a service's removal. Its tasks stay on record, and keep their resources, until the
-node returns and stops them. Removed networks are deleted by the allocator.
+A node that is down does not delay a service's removal. The service's tasks on that node stay on record, and keep their
+resources, until the node returns and stops them. Removed networks are deleted by the allocator.
 
-Keys: `("slot", slot_key)` for one slot's history; `("service", id)` for a service that is being removed, or that is
-removed when its only task exits (`docker run --rm`, `stack run`)."""
+The reconciler has two kinds of work key (`manager.state.Key`):
+
+- `("slot", slot_key)`: trim the task history of one slot (replica).
+- `("service", id)`: finish removing a service, or remove one whose only task has exited (`docker run --rm`,
+  `stack run`)."""
 
 from __future__ import annotations
 
@@ -62,7 +65,8 @@ class TaskReaper:
 
 
 def reapable(task: Task) -> bool:
-    """Return whether the task's record can be deleted once it is unwanted: it has exited, or was never assigned."""
+    """Return whether the task certainly has no running container, so that its record can safely be deleted: it has
+    exited, or was never assigned to a node."""
     return not alive(task.status.state) or task.status.state < TaskState.ASSIGNED
 
 
@@ -79,7 +83,8 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
 
 
 def _removed_on(view: View, node: Node) -> list[Key]:
-    """Return the work keys of the services whose removal was waiting for tasks on this node, and can now continue."""
+    """Return a work key for each service that is being removed and has tasks on this lost node. The removal no longer
+    has to wait for those tasks."""
     services = {task.service_id: view.get(Service, task.service_id) for task in view.tasks_of_node(node.id)}
     return [
         ("service", id) for id, service in services.items() if service is not None and service.pending_delete
@@ -161,9 +166,9 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
 
 
 def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:
-    """Return whether this task record is the only proof that a job's slot has completed, so that deleting it would run
-    the slot again. That happens when the task's node was marked down and returned with the task completed, and the
-    replacement task was then stopped."""
+    """Return whether this is a job's completed task whose slot also has a newer task. Its record must be kept: with
+    only the newer task left, the slot would look unfinished and run again. This happens when a node is marked down, its
+    task is replaced, and the node then returns with the task completed, so that the replacement is stopped."""
     return (
         task.job_iteration is not None
         and task.status.state == TaskState.COMPLETE

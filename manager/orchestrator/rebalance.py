@@ -1,12 +1,14 @@
 """Gentle rebalancing: moves healthy tasks, a few at a time, to nodes that have joined or returned.
 
-It is off unless the service or the cluster sets `is_gentle`. A move is start-first: the slot gets a second task
-(`rollout="moving"`), and the old one is stopped once that runs (see `slots.settle`). A service is rebalanced only while
-all its tasks run and no update is in progress. A task moves from the node that would lose one first when scaling down,
-to a node that has at least two fewer and room for it. A slot with its own volumes moves with them: they are copied
-while the task runs, and the task follows (see `volume_migration`).
+It is off unless the service or the cluster sets `rebalance: gentle`. A service is rebalanced only while all its tasks
+run and no update is in progress. The task to move is the one that scaling down would remove first. The target node must
+have room for it, and must run at least two fewer of the service's tasks than the current node.
 
-The only key is `("cluster", "rebalance")`."""
+A move is start-first: a second task is started for the same replica (marked with `rollout="moving"`), and the old task
+is stopped once the new one runs (see `slots.settle`). If each replica has its own volumes, these are copied to the
+target node while the task runs, and the task is then restarted there (see `volume_migration`).
+
+The whole cluster is reconciled at once, under one work key."""
 
 from __future__ import annotations
 
@@ -150,8 +152,8 @@ class _Balance:
         return True
 
     def _best_move(self) -> tuple[Slot, Node] | None:
-        """Return the slot (replica) whose task should move, and the target node. The scheduler then only has to confirm
-        that node."""
+        """Return the slot (replica) whose task should move and the node to move it to, or None if no move helps. The
+        new task is created with that node already set, so the scheduler only checks that it fits there."""
         view, service = self.context.view, self.context.service
         tasks = [slot.live[0] for slot in self.slots]
         by_task = {slot.live[0].id: slot for slot in self.slots}
@@ -172,7 +174,8 @@ class _Balance:
 
 
 class _Spread:
-    """Counts a service's tasks per node and per branch of its placement preferences."""
+    """Counts a service's tasks per node, and per group of nodes with the same label values for its `spread` placement
+    preferences (a branch)."""
 
     def __init__(self, view: View, service: Service, tasks: Sequence[Task]) -> None:
         self._preferences = [p.spread_descriptor for p in service.spec.task.placement.preferences]
@@ -186,7 +189,8 @@ class _Spread:
                     self._branch_counts[branch] += 1
 
     def _branches(self, node: Node) -> list[tuple[str, ...]]:
-        """Return the node's branches in the preference tree, from the top level down."""
+        """Return the groups that the node belongs to under the `spread` placement preferences, from widest to
+        narrowest. With preferences for zone and rack, these are (zone,) and (zone, rack)."""
         values = branches_of(node, self._preferences)
         return [values[: depth + 1] for depth in range(len(values))]
 
@@ -194,8 +198,9 @@ class _Spread:
         return (*(self._branch_counts[branch] for branch in self._branches(node)), self._on_node[node.id])
 
     def helps(self, source: Node | None, target: Node) -> bool:
-        """Return whether moving one task from `source` to `target` makes the spread more even, at the first level of
-        the preference tree at which the two nodes differ."""
+        """Return whether moving one task from `source` to `target` spreads the service more evenly. This compares the
+        task counts of the widest `spread` groups that separate the two nodes (their zones, say), or else of the nodes
+        themselves. The source must have at least two more."""
         if source is None or source.id == target.id:
             return False
         for source_branch, other in zip(self._branches(source), self._branches(target), strict=True):

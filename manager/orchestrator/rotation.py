@@ -6,8 +6,8 @@ nodes, a batch at a time, for a certificate from the new root (`Node.certificate
 registers again. When every node reports the new certificate and trusts the new root, the old root is dropped. All of
 this state is stored, so a new leader continues the rotation.
 
-A node that is down blocks the rotation until it returns or is removed, because it could not reconnect afterwards. Keys:
-`("cluster", "")`."""
+A node that is down blocks the rotation until it returns or is removed, because it could not reconnect once the old root
+is dropped."""
 
 from __future__ import annotations
 
@@ -63,8 +63,9 @@ def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
 
 
 def settled(node: Node, root: str, wanted: str) -> bool:
-    """Return whether the node reports a certificate from the root and trusts it. A manager's etcd must trust it too, or
-    it would refuse the other managers once the old root is dropped."""
+    """Return whether the node reports that its certificate was signed by the CA certificate `root` (whose key id is
+    `wanted`), and that it trusts `root`. On a manager, etcd must trust `root` too, or it would refuse the other
+    managers once the old root is dropped."""
     description = node.description
     trusted = pki.trusts(description.root_ca, root) and (
         not description.store_roots or pki.trusts(description.store_roots, root)

@@ -1,7 +1,8 @@
 """The reconciler for services. It delegates to each service's mode: replicated, global or job.
 
-Keys: `("service", id)` reconciles a whole service, and `("slot", slot_key)` one slot. Outside of updates, a task's
-change affects only its slot, so the cost does not grow with the service's size."""
+A work key (`manager.state.Key`) is either a whole service, `("service", id)`, or one slot (replica),
+`("slot", slot_key)`. Outside of updates, a change to a task reconciles only that task's slot, so the cost does not grow
+with the service's size."""
 
 from __future__ import annotations
 
@@ -166,8 +167,8 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
 
 
 def _no_longer_waited_for(view: View, node: Node) -> list[Key]:
-    """Return the slots (replicas) whose replacement task is waiting for an old task on this lost node. The node will
-    never report that the old task stopped."""
+    """If the node is down or removed, return a work key for each slot (replica) that has a task still stopping on it.
+    The node will not report that these tasks have stopped, so their replacements must stop waiting for them."""
     if not node_lost(view, node.id):
         return []
     return [

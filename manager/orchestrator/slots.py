@@ -203,9 +203,11 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
-    """Stop the surplus tasks of a slot. The newest running up-to-date task stays, as do newer tasks that are starting.
-    Until such a task runs, one running task of an older spec may stay too. In the canary phase, the oldest running task
-    stays."""
+    """Stop the surplus tasks of a slot (replica) that has more than one.
+
+    The newest running task of the current spec is kept, along with any newer tasks that are still starting. If no task
+    of the current spec runs yet, one running task of an older spec may be kept too. During the canary phase, the oldest
+    running task is kept next to the canary task."""
     tasks = slot.live
     if len(tasks) < 2:
         return
@@ -386,8 +388,9 @@ def rollout_config(service: Service) -> UpdateConfig:
 
 
 def failed_rollout(context: ServiceContext, task: Task) -> bool:
-    """Return whether the task, or its predecessor, was created by an update and exited too early. Completing is not a
-    failure for a one-shot service, which is not restarted after success."""
+    """Return whether the task counts as a failure of an update: the update created it and it exited before the end of
+    the `monitor` period, or it is marked with `rollout="failed"`, as the retry of such a task is. A successful exit is
+    no failure if the service's restart policy does not restart completed tasks."""
     if task.rollout == "failed":
         return True
     if task.rollout not in ROLLED_OUT or task.status.state not in SELF_ENDED:

@@ -1,11 +1,11 @@
 """When a node that was down returns, keeps those of its tasks that are still running and were not replaced elsewhere.
 Does no I/O.
 
-When a node goes down its tasks are evicted, so that successors can start on other nodes. Some tasks have nowhere else
+When a node goes down its tasks are evicted, so that replacements can start on other nodes. Some tasks have nowhere else
 to go: they are bound to the node by a volume or a constraint, or belong to a global service. Stopping those when the
-node returns would only start them again on the same node, so the eviction is undone. This is the one case in which a
-task's desired state goes back. The agent never sees it, because it happens in the transaction that registers the
-node."""
+node returns would only start them again on the same node, so the eviction is undone. This is the only case in which a
+task's desired state moves backwards, from SHUTDOWN. The agent never sees the SHUTDOWN, because it is undone in the
+transaction that registers the returning node."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
 
 
 def _successors(view: View, task: Task) -> Iterator[Task]:
-    """Yield the tasks that were created to replace this one, except those that were evicted from the same node or were
-    never assigned to a node."""
+    """Yield the tasks that were created to replace this one. A replacement that has ended or was told to stop is left
+    out if it never got a node, or if it was evicted from the same node as `task`."""
     for other in view.tasks_of_slot(task):
         if other.id == task.id or other.meta.created_at < task.meta.created_at:
             continue

@@ -1,24 +1,26 @@
 """Rolling updates (zero-downtime with `start-first`) and rollbacks. All their state is in the service and its tasks.
 
-An update is in progress while `update_status` is `updating` or `rollback_started`. A task that replaces a running one
-has `rollout="replacing"`, and one that fills an empty slot has `filling`. Such a task is *in flight* until it has been
-RUNNING for `delay`, and at most `parallelism` tasks are in flight. A task that exits before RUNNING, or within
-`monitor` of it, is a failure, and its successors have `rollout="failed"`. When the share of failed slots exceeds the
-ratio, the failure action is taken. The update is complete when all slots are replaced and monitored.
+An update is in progress while the service's `update_status` is `updating` or `rollback_started`. It gives each slot
+(replica) a new task, marked with `rollout="replacing"` if the slot has a running task and `rollout="filling"` if not. A
+new task is *in flight* until it has been RUNNING for the update's `delay`, and at most `parallelism` tasks are in
+flight. A new task has failed if it exits before it is RUNNING, or within the `monitor` period after that; its retries
+are marked with `rollout="failed"`. When the share of failed slots exceeds `max_failure_ratio`, the `failure_action` is
+taken. The update is complete when every slot has its new task and the `monitor` periods are over.
 
 A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
-secrets and networks are in place. A slow or failing pull therefore causes no downtime. A successor that fits only in
-the old task's place gets a `preflight` instead.
+secrets and networks are in place. A slow or failing pull therefore causes no downtime. A new task that needs the old
+task's resources cannot be prepared in advance, so the old task's node checks that it could start (see `preflight`).
 
-A service with `canary` first gets new tasks in only a few slots, next to the old ones. `manager.orchestrator.canary`
-ends that phase.
+A service with `canary` settings first gets new tasks in only a few slots, next to the old ones.
+`manager.orchestrator.canary` ends that phase.
 
-A task that fills an empty slot and fits on no node neither blocks the update nor counts as a failure. A running task is
-never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
+A running task is never stopped for a replacement that would fit on no node. In a slot without a running task, a new
+task that fits on no node neither blocks the update nor counts as a failure. An update that was paused for lack of
+progress resumes by itself once it can continue.
 
-A caller that changes a service's spec sets `update_status` to None and sets `previous_spec`. Replacement tasks that are
-still starting or being monitored, and match the new spec too, become part of the next update. A caller that requests a
-rollback restores the previous spec and sets `rollback_started`."""
+To start an update, a caller changes the service's spec, sets `previous_spec`, and sets `update_status` to None. If the
+previous update's new tasks are still starting or being monitored, and match the new spec too, they become part of the
+new update. To start a rollback, a caller restores the previous spec and sets the status to `rollback_started`."""
 
 from __future__ import annotations
 
@@ -145,8 +147,9 @@ def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
 
 
 def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> UpdateStatus:
-    """Start an update. If the last update was a rollback, a slot (replica) that was empty then and gets its task only
-    now still belongs to that rollback."""
+    """Start an update of `total` slots (replicas), and return its status. If the `last` status is a completed rollback,
+    that rollback is reopened instead: the spec has not changed since, so these are slots that the rollback skipped
+    because they had no live task then."""
     status = UpdateStatus(state="updating", started_at=context.now, progressed_at=context.now, total=total)
     if last is None or last.state != "rollback_completed":
         return _write_reason(context, status, reason(Code.UPDATING))
@@ -168,8 +171,8 @@ def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
 def _canary_slots(
     context: ServiceContext, settings: Canary, slots: Sequence[Slot], todo: Sequence[Slot]
 ) -> list[Slot]:
-    """Return the slots (replicas) that still need a canary task, so that each canary task carries about as much load as
-    an old task."""
+    """Return the slots (replicas) that still need a canary task. The share of slots with a canary task matches the
+    canary's share of the requests (`weight`), so that old and new tasks carry about the same load."""
     needed = math.ceil(round(settings.weight * len(slots), 6)) - (len(slots) - len(todo))
     return sorted(todo, key=_most_broken_first)[: max(0, needed)]
 
@@ -177,8 +180,9 @@ def _canary_slots(
 def _can_resume(
     context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot], status: UpdateStatus
 ) -> bool:
-    """Return whether a paused update can resume: one of its pending new tasks has become ready to start, or all of them
-    are running and a node has room for the next task."""
+    """Return whether an update that was paused for lack of progress can resume. It can if one of its new tasks is now
+    prepared and waits only for the old task to stop. It also can if all of its new tasks are running, and either no
+    slot (replica) is left or the next one can be replaced."""
     for slot in (*slots, *paused_slots):
         task = _in_flight(context, slot, status)
         if task is not None and _ready_to_switch(context, slot, task):
@@ -238,9 +242,9 @@ def _unfinished(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
-    """Return whether the task is a replacement that had not failed by this time, and was still starting or in its
-    `monitor` period. A task that is not newer than the rollback target has already passed that period, even if
-    `monitor` is longer now."""
+    """Return whether, at `time`, the task was an update's replacement whose outcome was still open: it had not exited,
+    and was still starting or within its `monitor` period. For a task of the service's previous spec or an older one,
+    that period counts as over, even if the new spec has a longer `monitor`."""
     if task.rollout != "replacing" or (task.status.state in SELF_ENDED and ended_at(task) <= time):
         return False
     service, since = context.service, running_since(task)
@@ -249,7 +253,8 @@ def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
 
 
 def _part_of_update(context: ServiceContext, task: Task, status: UpdateStatus) -> bool:
-    """Return whether the task was created since the update started, or was inherited from an unfinished update."""
+    """Return whether the task belongs to this update: it was created after the update started, or an earlier update
+    created it and it was still starting or being monitored when this one started."""
     return task.meta.created_at >= status.started_at or _unproven_at(context, task, status.started_at)
 
 
@@ -459,7 +464,8 @@ def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
 
 
 def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
-    """Add a task of the current spec to the slot, and stop the old tasks that need not wait for it."""
+    """Add a task of the current spec to the slot (replica), and stop the slot's old tasks. A running old task is left
+    running for now if the update is start-first, or if the new task can be prepared while it runs."""
     if not slot.live:
         new = create_successor(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
@@ -486,8 +492,8 @@ def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
 
 
 def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether the new task could not be replaced if it failed: its node has been paused since it was scheduled,
-    and no other node would accept a replacement."""
+    """Return whether the new task could not be retried if it failed: its node has been paused since the task was
+    scheduled, and no other node would accept a retry."""
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
     return not accepted and CapacityCheck(context).reason_after_stop(slot) is not None
@@ -497,8 +503,8 @@ def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
     """In a stop-first update, stop each old task whose replacement is prepared. The replacement starts when the old
     task has exited.
 
-    A replacement that could not be scheduled again after a failure (see `_irreplaceable`) is withdrawn instead, so that
-    the update waits for a node and reports that."""
+    If no node would accept a retry should the replacement fail (see `_irreplaceable`), the replacement is stopped
+    instead and the old task keeps running. The update then reports that it is waiting for a node."""
     for slot in slots:
         task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
         if task is None:
@@ -526,11 +532,14 @@ def _record_exclusive_volume(context: ServiceContext) -> None:
 
 
 def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """Stop an old task to free the resources that its replacement needs. This applies when the replacement fits only
-    after the old task has stopped, and has passed its preflight check.
+    """Stop old tasks whose replacements cannot be scheduled without their resources. Returns whether any was stopped.
 
-    Replacements that the update has stopped waiting for are handled one at a time. Returns whether a task was
-    stopped."""
+    An old task is stopped only if its replacement would then fit on some node. If the replacement would fit on the old
+    task's own node, that node must first confirm that the replacement could start (see `preflight`).
+
+    A replacement that has missed the progress deadline or is the retry of a failed task no longer counts towards the
+    update's parallelism. The old tasks of such replacements are therefore stopped one at a time, as are all old tasks
+    while the update is paused for lack of progress."""
     capacity, stopped_any = CapacityCheck(context), False
     for slot in slots:
         successor = _unplaced_successor(context, slot)

@@ -1,8 +1,10 @@
-"""Finds the home node of volumes that have none yet, in clusters created before volumes had home nodes.
+"""Finds the home node (the node that has the data) of volumes that have none yet, in clusters created before volumes
+had home nodes.
 
-Keys: `("volume", name)`. No data is moved: a volume's home is the node where its writers run, or last ran. If the
-writers are on several nodes, each node keeps its own copy unless a user specifies otherwise. If no such task is left,
-the volume lists that nodes report are used. The scheduler assigns the home of a volume that was never used."""
+No data is moved. A volume's home becomes the node where the tasks that write to it run, or last ran. If these tasks are
+on several nodes, each node keeps its own separate volume, unless the volume's spec sets `per_node` to false. If no such
+task is on record, the home is a node that reports having a volume of that name. A volume that was never used gets its
+home from the scheduler instead."""
 
 from __future__ import annotations
 
@@ -78,9 +80,9 @@ def _last_users(view: View, name: str) -> Sequence[Task]:
 
 
 def _placeholder_writer(view: View, name: str) -> Sequence[Task]:
-    """Return a placeholder task for a volume that no task has written to: it belongs to a service that writes to the
-    volume, and is on a node that reports having a volume of that name. Returns () if there is no such service or
-    node."""
+    """Return a made-up task from which to infer the home node of a volume that no recorded task has written to. The
+    task belongs to a service that writes to the volume, and is placed on a node that reports having a volume of that
+    name. Returns () if there is no such service or node."""
     holders = sorted(node.id for node in view.nodes() if name in node.description.volumes)
     services = [s for s in writers(view, name) if s.spec.mode.kind.startswith("replicated")]
     if not holders or not services:

@@ -1,8 +1,8 @@
-"""Moves the volumes that no running task uses off a drained node.
+"""Moves idle volumes, which no running task uses, off drained nodes.
 
-Key: `("idle-volumes", "")`. These are the volumes of finished jobs and stopped services, volumes that arrived after
-their new node was drained, and volumes that no node could take when the drain began. The volumes of running tasks are
-moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
+Idle volumes are those of finished jobs and stopped services, those whose move to a node completed after that node was
+drained, and those that no other node could take when the drain began. All volumes are checked at once, as a single work
+item. The volumes of running tasks are moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
 
 
 def _future_tasks(view: View, volume: Volume) -> Iterable[Task]:
-    """Yield a task for each service that mounts the volume when it runs again."""
+    """For each service that mounts the volume, yield the task that the service would create when it runs again."""
     base = volume.spec.labels.get(SLOT_OF_LABEL)
     slot = volume.spec.name.rpartition(".")[2] if base else "1"
     for service in view.services_with_volume(base or volume.spec.name):

@@ -1,16 +1,20 @@
 """The state machine of volume moves: when services stop, when the home node changes, and when a move is aborted.
 
-Keys: `("move", group)`, and `("node", id)` for a node that accepts tasks again. Volumes that share tasks move together
-and change their home in one transaction: before it the data on the old node counts, after it the data on the new one.
-Each volume goes through these phases:
+Volumes that are mounted by the same tasks move together, as a group. One transaction changes the home node of the whole
+group. Until that transaction, the old node has the authoritative data; after it, the new node does. Each volume goes
+through these phases:
 
     copying    the data is copied while the services run; done by `manager.volumes.mover`
-    copied     nearly all data has arrived; once the whole group is here, the services are told to stop
+    copied     nearly all data has arrived; once the whole group is in this phase, the services are told to stop
     stopping   waits until no container uses any of the volumes
-    finishing  the rest is copied and both ends are compared; done by `manager.volumes.mover`
-    finished   once the whole group is here, the home node changes and the services start
+    finishing  the remaining changes are copied and both copies are compared; done by `manager.volumes.mover`
+    finished   once the whole group is in this phase, the home node changes and the services start there
 
-A failure before that costs a restart, never data: the move is aborted, and the services resume on the old node."""
+If anything fails before the home node changes, the move is aborted and the services resume on the old node. That can
+cost a restart, but never data.
+
+The reconciler has two kinds of work key (`manager.state.Key`): `("move", group)` advances one group's move, and
+`("node", id)` clears the recorded move failures of a node that is active again."""
 
 from __future__ import annotations
 
@@ -155,8 +159,8 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
 
 def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether services are down because the move waits for this node, although they could resume on the volume's
-    home node."""
+    """Return whether waiting for the unreachable `node` causes needless downtime: it is the move's target, the services
+    have already been stopped for the move, and they could resume on the volume's home node."""
     move, home = volume.move, view.get(Node, volume.node_id)
     assert move is not None, "it moves"
     stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
@@ -164,8 +168,8 @@ def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
 
 
 def _retry_is_pointless(view: View, volume: Volume) -> bool:
-    """Return whether retrying the aborted move would be pointless. A retry can help only when the volume is leaving a
-    drained node and its target became unusable, because it can then pick another target."""
+    """Return whether retrying the aborted move would be pointless. A retry helps only if the volume is leaving a
+    drained node and the target node has become unusable, because the retry can then choose another target."""
     assert volume.move is not None, "it moves"
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
@@ -186,15 +190,16 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
 
 
 def _in_use(view: View, volume: Volume) -> bool:
-    """Return whether a task may still write to the volume. A restore does not wait for a home node that is down."""
+    """Return whether a task on the volume's home node may still write to it. During a restore from a backup, the tasks
+    of a home node that is down are ignored, so that the restore does not wait for that node."""
     lost = not view.is_ready(volume.node_id)
     restored = volume.move is not None and volume.move.snapshot
     return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
 
 
 def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
-    """Return the volume's record after a completed move, with the target as its new home node. The previous home node
-    keeps a replica, if the volume is replicated and the data came from there."""
+    """Return the volume's record after a completed move, with the target as its new home node. If the volume is
+    replicated, the data on the previous home node becomes a replica, unless the move was a restore from a backup."""
     copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
     previous = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (

@@ -1,7 +1,8 @@
 """Reassigns volumes to a machine that has left the cluster and joined again under a new node id.
 
-Key: `("rejoined", node id)`. `pyswarm leave` marks each volume on the disk with the node's id, and the next agent on
-that machine reports the marks. A volume that has found another home in the meantime keeps that home."""
+`pyswarm leave` marks each volume on the machine's disk with the old node id. After the machine has joined again, its
+agent reports these marks, and the volumes' records are changed to the new node id. A volume that got another home node
+in the meantime keeps that home node."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""Volume replication and failover: decides which replicas are due for an update, and which one takes over when the
-home node is lost.
+"""Volume replication and failover: decides which replicas are due for an update, and which one takes over when the home
+node is lost.
 
-Keys: `("failover", volume id)`. When the home node has been down for a volume's `failover` time, the volume fails over
-to the node with the newest replica. Agents that cannot reach a manager stop such tasks before then
-(`node_agent.fence`), so there are never two writers. The previous home keeps its data: see
+When a volume's home node has been down for the volume's `failover` time, the node with the newest replica becomes its
+home node. An agent that cannot reach a manager stops the tasks that use the volume before that time is up
+(`node_agent.fence`), so two nodes never write to it at once. The previous home node keeps its data: see
 `node_agent.volumes.moves`."""
 
 from __future__ import annotations
@@ -32,8 +32,9 @@ STARTUP_POLL = 3.0
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
 PROVISIONAL_PERIOD = 48 * 3600.0
-"""Seconds for which the scheduled backups of a newly created volume do not count as `latest`. This gives the user time
-to restore an earlier backup of the same name into it."""
+"""Seconds for which the scheduled backups of a newly created volume are provisional: a restore of the `latest` backup
+skips them if an earlier volume of the same name has backups. This gives the user time to restore the earlier volume's
+data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,8 +65,8 @@ class ReplicationPlan:
 
 
 class VolumeFailover:
-    """The reconciler that fails volumes over to their replicas when their home node is lost, so that their services can
-    resume."""
+    """The reconciler that performs volume failover: when a volume's home node is lost, it makes a node with a replica
+    the new home node, so that the volume's services can resume."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -110,9 +111,9 @@ class VolumeFailover:
 
 
 def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
-    """Return whether it is safe to fail the consistency group over after this volume's `failover` time: by then, the
-    unreachable home node must have stopped every service that writes to the group. The node stops a service after the
-    shortest `failover` time among that service's volumes."""
+    """Return whether a failover of the consistency group is safe once this volume's `failover` time has passed. It is
+    safe only if the unreachable home node has by then stopped every service that writes to the group. A node that is
+    cut off stops each service according to the shortest `failover` time among that service's volumes."""
     limit = volume.spec.failover or 0.0
     fenced_in_time = [
         each
@@ -208,7 +209,8 @@ def due(view: View, now: float) -> ReplicationPlan:
 
 
 def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
-    """Return when the replicas on a node are due: immediately if one is missing or their snapshot times differ."""
+    """Return the Unix time at which the replicas of these volumes on the node must next be refreshed. Returns 0
+    (immediately) if a replica is missing, or if the replicas come from different snapshots."""
     snapshot_times = {_snapshot_time(volume, node_id) for volume in volumes}
     if len(snapshot_times) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
         return 0.0
@@ -216,14 +218,15 @@ def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
 
 
 def _still_starting(view: View, volume: Volume) -> bool:
-    """Return whether the volume's tasks are all still starting. They may be creating their initial files, and no
-    service could resume from a copy of those."""
+    """Return whether the tasks that use the volume are all still starting. They may be in the middle of creating their
+    initial files, and a service could not resume from a copy of such half-written data."""
     states = [task.status.state for task in users(view, volume.spec.name, volume.node_id)]
     return bool(states) and TaskState.RUNNING not in states
 
 
 def retry_delay(volume: Volume) -> float:
-    """Return the seconds before a failed copy is retried. It is kept short, because the last replica keeps aging."""
+    """Return the seconds before a failed replication is retried. The delay is short, because the existing replica falls
+    further behind in the meantime."""
     return min(RETRY_COPY, volume.spec.every or COPY_EVERY)
 
 
@@ -256,8 +259,8 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
 
 def next_backup(volume: Volume, now: float, *, requested: bool = False) -> VolumeBackups:
     """Return the volume's backup status for an attempt that starts now. A new volume's scheduled backups are
-    provisional at first (see `PROVISIONAL_PERIOD`). A backup that a user `requested` for never is, nor are the backups
-    of a volume that was already backed up before 0.3.0."""
+    provisional at first (see `PROVISIONAL_PERIOD`). A backup that a user has `requested` ends that period. A volume
+    that was already backed up before version 0.3.0 has no such period."""
     done = volume.backups
     if not done.series:
         done = replace(
@@ -267,8 +270,8 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
-    """Return the volume's record with a new backup series (the id that ties backups to one lineage of data), because
-    the volume no longer has the data of its previous backups."""
+    """Return the volume's record with a new backup series id. All backups of the same data share such an id. A new
+    series begins when the volume no longer has the data that its previous backups were made from."""
     if volume.spec.backup is None:
         return volume
     return replace(
@@ -277,9 +280,9 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
 
 
 def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
-    """Return the nodes that should hold a consistency group's replicas, starting with those that already hold the most.
-    A volume with fewer `copies` than the others uses only the first nodes. Returns no nodes if the group has no home
-    node."""
+    """Return the ids of the nodes that should hold a consistency group's replicas, or None if the group has no home
+    node. Nodes that already have replicas of more of the group's volumes come first. A volume that needs fewer replicas
+    (`copies`) than the others uses only the first nodes of the list."""
     home = view.get(Node, group[0].node_id)
     if home is None:
         return None
@@ -333,8 +336,8 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:
-    """Return the secret for a volume's backups, found by its name or by its key in the volume's stack. For the stack's
-    own secrets, the newest version is used."""
+    """Return the secret that holds the credentials for a volume's backups. The backup settings may give its full name,
+    or its key in the Compose file of the volume's stack. For the stack's own secrets, the newest version is used."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     if backup is None:
         return None

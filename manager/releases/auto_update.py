@@ -1,7 +1,7 @@
 """Updates services that have `auto_update` when their image tag points to a new digest. Runs on the leader. Each update
 is a revision of the stack, and is rolled back if it fails.
 
-Only the time of the last check is kept in memory, so a new leader checks every tag immediately."""
+The time of the last check is not stored, so a new leader checks every tag immediately."""
 
 from __future__ import annotations
 
@@ -66,8 +66,9 @@ def _rejected_images(view: View, service: Service) -> Iterator[str]:
 
 
 def watch_of(view: View, service: Service) -> ImageWatch:
-    """Return the service's `ImageWatch`, updated with the digests that have failed or were rolled back. They stay
-    rejected after their revisions have left the history, until a user deploys them again."""
+    """Return the service's `ImageWatch` record, with the image digests that have failed or were rolled back added to
+    its `rejected` list. Automatic updates skip these digests. A digest stays on the list, even after its revision was
+    dropped from the stack's history, until a user deploys it again."""
     watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
     undone = (each for each in _rejected_images(view, service) if _tag(each) == _tag(running))
     rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]

@@ -65,13 +65,15 @@ def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_Fi
 
 
 def comparable_spec(spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec without the fields that scaling, stopping and restarting change, which make no new revision."""
+    """Return the spec without the fields that change when a service is scaled, stopped or restarted. Specs are compared
+    in this form, so that those operations create no new stack revision."""
     task = replace(spec.task, force_update=0)
     return replace(spec, task=task, mode=replace(spec.mode, replicas=0), stopped=False)
 
 
 def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> StackSources | None:
-    """Return the deploy's files as they are stored: the file of a secret or config is replaced by that object's id."""
+    """Return the deploy's source files in the form that a revision stores. A file that provides a secret or config is
+    stored as the id of that object, without its content."""
     sources = request.release.sources
     if sources is None:
         return None

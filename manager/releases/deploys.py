@@ -87,8 +87,9 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
-    """Replace the placeholder that an export writes for a secret's value with that value. It must be one that this
-    secret has had, so a placeholder cannot be used to copy another secret."""
+    """If the secret's data is the placeholder that `stack export` writes instead of a value, return the spec with the
+    real value filled in. Raises Invalid unless this same secret has had that value, so that a placeholder cannot be
+    used to copy another secret."""
     if not spec.data.startswith(KEPT_SECRET):
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
@@ -118,7 +119,8 @@ def _refuse_during_pre_deploy(view: View, stack: str) -> None:
 def _deployed(
     view: View, builder: Builder, request: DeployRequest, response: DeployResponse
 ) -> tuple[RevisionContent, DeployResponse]:
-    """Return the content of the staged deploy, and its response with a warning if its files are too large to keep."""
+    """Return the revision content to store for the staged deploy, and the deploy's response. If the Compose and
+    environment files are too large to store, they are left out and the response gets a warning."""
     content, sources = (
         contents.snapshot(view, request.stack),
         contents.stored_sources(request, response.actions),
@@ -183,7 +185,8 @@ def _summary(revision: StackRevision) -> StackRevision:
 
 
 def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access: Access) -> DeployResponse:
-    """Restore a revision (for 0, the last one that worked) as a new revision."""
+    """Roll the stack back to the revision `number`, and record that as a new revision. If `number` is 0, the last
+    successful revision is used."""
     _refuse_during_pre_deploy(tx.view, stack)
     target = find(tx.view, stack, number) if number else _last_successful(tx.view, stack)
     if not target.applied_at:
@@ -241,8 +244,9 @@ def _last_successful(view: View, stack: str) -> StackRevision:
 
 
 def _refuse_removed_files(view: View, target: StackRevision, content: RevisionContent) -> None:
-    """Raise Invalid if a user has removed a secret or config of the revision. An external one may have been created
-    again under its name, which is how its value is changed."""
+    """Raise Invalid if a secret or config that the revision needs has been removed. An external secret or config is
+    accepted if a new one with the same name exists, because removing and recreating it is how users change its
+    value."""
     problems = [
         f"{type(each).__name__.lower()} {each.spec.name}"
         for each in (*content.secrets, *content.configs)
@@ -285,9 +289,10 @@ def _apply(
 def conclude(
     tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
 ) -> None:
-    """Record the outcome of a revision's rollout or `pre_deploy` command, and start what follows: the next command, the
-    rollout or an automatic rollback. That needs the current permissions of the revision's `author`. Raises
-    RemovalPending if it must wait until an object has been removed."""
+    """Record the outcome of a revision's rollout or `pre_deploy` command, and start the next step: the next command,
+    the rollout or an automatic rollback. The next step runs with the current permissions of the revision's author,
+    which the callback `author` returns. Raises RemovalPending if that step must wait until an object has been
+    removed."""
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")

@@ -16,14 +16,15 @@ from pyswarm.objects import GitSource, Service, StackRevision
 from pyswarm.status.revisions import current, recorded_stack
 
 SAME_DEPLOY_WINDOW = 30.0
-"""Docker's client deploys a stack one service at a time. Changes to different services by one user, at most this many
-seconds apart, make one revision."""
+"""Changes by one user to different services of a stack are merged into one revision if they are at most this many
+seconds apart. This is needed because Docker's client deploys a stack one service at a time."""
 
 
 def record(
     tx: Transaction, builder: Builder, revision: StackRevision, content: RevisionContent
 ) -> StackRevision:
-    """Number the revision and store it with its content. A revision that is still rolling out is superseded by it."""
+    """Give the revision the next number, and store it with its content. An earlier revision that is still rolling out
+    is closed: as succeeded if its services have converged, and otherwise as superseded."""
     history = tx.view.revisions(revision.stack)
     for earlier in history:
         if earlier.state == "deploying":
@@ -69,7 +70,8 @@ def record_changes(tx: Transaction, builder: Builder) -> None:
 
 
 def _changed_services(change: Changed) -> Iterable[tuple[str, str]]:
-    """Return the stack and name of the service before and after a change that a revision must record."""
+    """Return (stack, service name) for the old and the new version of a changed service. Returns nothing if the change
+    needs no stack revision, for example because the service was only scaled."""
     specs = [each.spec for each in change.of(Service) if each is not None and not each.pending_delete]
     found = [(stack, spec.name) for spec in specs if (stack := recorded_stack(spec))]
     if found and len(specs) == 2 and contents.comparable_spec(specs[0]) == contents.comparable_spec(specs[1]):
@@ -109,8 +111,9 @@ def _continues(last: StackRevision, new: StackRevision) -> bool:
 
 
 def unrecorded(builder: Builder, history: list[StackRevision], running: RevisionContent) -> bool:
-    """Return whether no revision describes the running services, because a manager of an earlier release created or
-    changed them. After a failed revision they are expected to differ, since services roll back by themselves."""
+    """Return whether the stack's running services are missing from its history, which happens if a manager with an
+    older pyswarm version created or changed them. Returns False if the newest revision did not succeed: the services
+    are then expected to differ from it, since they roll back by themselves."""
     if not running.services or not history:
         return bool(running.services)
     if history[-1].state != "succeeded":

@@ -84,7 +84,8 @@ def _rollout_outcome(
 
 
 def _blame_rank(progress: Progress) -> tuple[bool, bool]:
-    """Return a sort key for choosing the service to report: one that is failing ranks above one that waits for it."""
+    """Return a sort key for choosing which service to name as the cause of a failed rollout. A service that is itself
+    failing ranks above a service that only waits for another one."""
     lagging = progress.lagging
     return any(lag.troubled for lag in lagging), any(lag.needs != "service" for lag in lagging)
 

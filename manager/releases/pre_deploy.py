@@ -15,8 +15,9 @@ from pyswarm.status.revisions import recorded_stack
 
 
 def due(changes: Iterable[Changed], specs: Sequence[ServiceSpec]) -> tuple[str, ...]:
-    """Return the services whose command must run before these changes, each after those that it depends on. A command
-    runs when its service is new, or when its container or the command itself has changed."""
+    """Return the names of the services whose `pre_deploy` command must run before these changes are applied, with
+    dependencies before their dependents. A command runs when its service is new, or when the service's container
+    settings or the command itself have changed."""
     names: set[str] = set()
     for before, after in (change.of(Service) for change in changes):
         if after is None or not after.spec.pre_deploy or not recorded_stack(after.spec):
@@ -32,7 +33,8 @@ def _release(spec: ServiceSpec) -> object:
 
 
 def _dependencies(specs: Mapping[str, ServiceSpec], name: str) -> dict[str, Dependency]:
-    """Return the direct and indirect dependencies of a service. The nearest dependent decides each one's condition."""
+    """Return the direct and indirect `depends_on` entries of the service `name`, by dependency name. If a dependency is
+    listed several times, the entry closest to this service in the dependency graph is used."""
     found: dict[str, Dependency] = {}
     names = [name]
     for dependent in names:
@@ -44,10 +46,11 @@ def _dependencies(specs: Mapping[str, ServiceSpec], name: str) -> dict[str, Depe
 
 
 def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]) -> StackRevision:
-    """Create the job for the revision's next command, and return the revision that waits for it.
+    """Create the job that runs the revision's next `pre_deploy` command, and return the revision with that job
+    recorded.
 
-    A first migration needs its database, so dependencies that do not exist yet are created too, unless they must wait
-    for a command themselves."""
+    On a first deploy, a database migration needs its database, which does not exist yet. The service's missing
+    dependencies are therefore created too, except those that must wait for another `pre_deploy` command."""
     by_name = {spec.name: spec for spec in specs}
     service = by_name[revision.pre_deploy[0]]
     dependencies = _dependencies(by_name, service.name)
@@ -62,6 +65,6 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
 
 
 def remove(tx: Transaction, ids: Iterable[str]) -> None:
-    """Remove the services that were created for a command."""
+    """Remove the services with these ids, which `start` created: a `pre_deploy` job or its dependencies."""
     for service in filter(None, [tx.view.get(Service, id) for id in ids]):
         tx.put(replace(service, pending_delete=True))

@@ -65,8 +65,8 @@ def revision(
 
 
 def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:
-    """Fill in the data of the configs and secrets that the sources refer to. Without `secrets`, a secret's is a
-    placeholder. Secrets and configs that were removed are left out."""
+    """Return a revision's source files with the content of their configs and secrets filled in. If `secrets` is false,
+    a placeholder stands in for each secret's value. Secrets and configs that were removed are left out."""
 
     def payload(id: str) -> bytes | None:
         found = view.get(Secret, id) or view.get(Config, id)
@@ -86,7 +86,8 @@ def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets:
 
 
 def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
-    """Add the images of all kept revisions to those that an image prune must keep."""
+    """Return the image prune command, extended so that it keeps the images of every revision in the stacks'
+    histories."""
     request = read(PruneImages, command.args)
     images = {image for each in view.all(StackRevision) for image in each.images}
     return replace(command, args=replace(request, keep=tuple(sorted({*request.keep, *images}))).arguments())

@@ -1,7 +1,7 @@
 """Watches each revision that is rolling out, and records whether it succeeded or failed. Runs on the leader.
 
 Everything that decides an outcome is stored, so a new leader continues a revision, and no client has to stay connected.
-Only the time without progress is counted in memory: a new leader starts it again."""
+Only the timer that fails a rollout for lack of progress is kept in memory, and a new leader restarts it."""
 
 from __future__ import annotations
 

@@ -167,9 +167,9 @@ def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], .
 
 
 def _stopping(task: Task, view: View) -> frozenset[str]:
-    """Return the nodes on which a task may not start yet, because the task that it replaces is still stopping there
-    after the node came back. A task whose desired state is still READY is not restricted, because it is only being
-    prepared."""
+    """Return the nodes on which the task may not start yet, because the task that it replaces is still stopping there
+    and the two may not share their volume. This happens when a node that was down comes back. A task whose desired
+    state is still READY is not restricted, because it is only being prepared."""
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not exclusive_volume(view, service):
         return frozenset()
@@ -239,7 +239,8 @@ def platform(static: Static, node: Node) -> Reason | None:
 
 
 def plugins(static: Static, node: Node) -> Reason | None:
-    """Require the node to have every requested driver. Only plugin kinds that the node lists are checked."""
+    """Require the node to have every driver that the task requests. If the node reports no plugins of some kind (such
+    as `Volume` or `Log`), drivers of that kind are not checked."""
     for plugin in static.plugins:
         kind = plugin.partition("/")[0] + "/"
         known = [p.removesuffix(":latest") for p in node.description.plugins if p.startswith(kind)]

@@ -1,9 +1,13 @@
-"""Ranks nodes for placing a service's next task, and tasks for removal.
+"""Ranks nodes for placing a service's next task, and ranks tasks for removal.
 
-Spread, the default, keeps the branches of the preference tree even. Within a branch, nodes on which this version of the
-service recently failed at least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks of the service
-comes first, then the one with the fewest tasks in total. Spreading acts as a soft anti-affinity between replicas.
-Binpack (bin packing) prefers the node with the most reservations. Removal uses the reverse order."""
+The default strategy, spread, acts as a soft anti-affinity between replicas. If the service has placement preferences,
+these divide the nodes by label value into nested groups (the branches of the *preference tree*), and the group with the
+fewest tasks of the service is chosen. Within a group, nodes on which this version of the service recently failed at
+least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks of the service comes first, then the one
+with the fewest tasks in total.
+
+The binpack strategy prefers the node with the most reserved resources. Scaling down removes tasks in the reverse order
+of placement."""
 
 from __future__ import annotations
 
@@ -60,8 +64,9 @@ class _Ranked:
 
 
 class _Lazy:
-    """A pool of candidate nodes that avoids ranking all nodes of a large cluster. Nodes with no task of the service and
-    no recent failures are taken in the pre-sorted order of their total task count; only the other nodes are ranked."""
+    """A pool of candidate nodes that avoids ranking all nodes of a large cluster. It first offers the nodes that have
+    no task of the service and no recent failures, from a list that is already sorted by total task count. Only the
+    remaining nodes (`special`) are ranked."""
 
     def __init__(
         self,
@@ -264,9 +269,10 @@ class _Branch:
 def removal_order(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
     """Return the service's `tasks` in the order in which to remove them.
 
-    Tasks that are not running, or whose node is down or drained, come before running ones. Ties go to the fullest
-    branch of the preference tree, then the node with the most tasks of the service, then the node with the most tasks
-    in total, then the highest slot. Binpack starts with the emptiest node instead."""
+    Tasks that are not running, or whose node is down or drained, come before running ones. Ties are broken in this
+    order: the group of nodes with the most tasks of the service (under its placement preferences), the node with the
+    most tasks of the service, the node with the most tasks in total, and the highest slot number. With the binpack
+    strategy, the emptiest node comes first instead."""
     running = {task.id: _runs(view, task) for task in tasks}
     counts = Counter(task.node_id for task in view.tasks_of_service(service.id) if live(task))
     ordered: list[Task] = []

@@ -1,11 +1,13 @@
 """Assigns PENDING tasks to nodes, or records why no node is suitable.
 
-Tasks are placed in groups of one service and spec version, so that the filters run once per group. Tasks for which an
-update has stopped a predecessor are placed first.
+Tasks are placed in groups of one service and spec version, so that the filters run once per group. If an update has
+stopped an old task to make room for its replacement, that replacement is placed first.
 
-Keys: `("service", id)` places a service's waiting tasks. `("node", id)` checks whether a waiting service fits on a node
-that has joined, changed or freed resources. `("taken", id)` means that a node has less free, which may change a waiting
-task's reason."""
+The reconciler has three kinds of work key (`manager.state.Key`):
+
+- `("service", id)`: place the service's pending tasks.
+- `("node", id)`: the node has joined, changed or freed resources, so check whether a pending task now fits on it.
+- `("taken", id)`: a task has taken resources on this node, so the reasons shown for pending tasks may need updating."""
 
 from __future__ import annotations
 
@@ -131,9 +133,9 @@ class Scheduler:
     def _add_services_that_fit(
         self, view: View, nodes: list[Node], services: dict[str, None], plan: Plan, now: float
     ) -> None:
-        """Add to `services` those with a pending task that now fits on one of `nodes`. For other pending services, only
-        the node counts in their "no suitable node" reason change, so they are checked when that reason is due for a
-        refresh."""
+        """Add to `services` the ids of the services with a pending task that now fits on one of `nodes`. The other
+        pending services still fit nowhere, but their "no suitable node" message may be outdated, so a timer is set to
+        refresh it (see `REASON_REFRESH`)."""
         for id in self.usage.waiting_services():
             if id in services:
                 continue
@@ -229,9 +231,9 @@ class Scheduler:
     def _may_leave_volumes(
         self, view: View, key: Key, request: Request, task: Task, plan: Plan, now: float
     ) -> bool:
-        """Return whether the task may start on another node without its volumes' data, because it has waited
-        `volumes_move_after` for their home node. If not, schedule another check. A volume that is being moved or
-        restored is waited for without a limit."""
+        """Return whether a task with per-slot volumes may start on another node without their data, because it has
+        waited for their home node for the service's `volumes_move_after` time. If that time is not up yet, schedule
+        another check. While a volume is being moved or restored, the task waits without a time limit."""
         if not task.slot_volumes or not request.volumes:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
@@ -319,5 +321,6 @@ def _occupancy(task: Task | None) -> int:
 
 
 def _same_except_status(before: Task | None, after: Task) -> bool:
-    """Return whether only the task's reason for waiting changed, which is the scheduler's own write."""
+    """Return whether the task was already pending before this change, and its node is unchanged. Such a change is
+    typically the scheduler's own update of the pending reason, and needs no new placement attempt."""
     return before is not None and is_waiting(before) and before.node_id == after.node_id

@@ -1,10 +1,11 @@
 """An incremental cache of what the tasks on each node have reserved.
 
-`note` marks a task as changed, and `sync` reads every marked task from the view. Repeated or reordered notes, and
-rounds that were rolled back, therefore do no harm. `rebuild` starts from scratch.
+`note` marks a task as changed, and `sync` reads every marked task from the cluster state. The cache therefore stays
+correct even if changes are reported twice or out of order, or a transaction is rolled back. `rebuild` starts from
+scratch.
 
-The rules are SwarmKit's: a task holds its resources and ports from ASSIGNED until it is observed to have exited, and
-counts in the ranking only while it is wanted (`desired_state` up to COMPLETE)."""
+The rules are SwarmKit's. A task holds its resources and ports from the state ASSIGNED until its node reports that it
+has exited. When nodes are ranked by their number of tasks, a task counts only until it is told to stop."""
 
 from __future__ import annotations
 

@@ -1,17 +1,19 @@
 """Binds named volumes to home nodes, and tasks to the nodes that have their volumes.
 
-A named volume exists once in the cluster. Its home node (`Volume.node_id`) is the node of the first task that may write
-to it, or of a reader that is the first task to mount it. From then on all tasks that mount the volume are placed there,
-or wait. These volumes have no home node:
+A named volume exists once in the cluster. Its data is on its home node (`Volume.node_id`), which is the node of the
+first task that mounts it writable. If a read-only task is placed first, that task's node can become the home node
+instead. From then on, tasks that mount the volume are placed on the home node, and stay pending if it cannot run them.
+These volumes have no home node:
 
-- volumes whose content is elsewhere: NFS, CIFS, a directory or device of the node, or a tmpfs (`device` or `type`
-  in the driver's options);
-- per-node volumes: those that a global service writes to, those of a service whose tasks cannot all be on one node,
-  and those that were in use on several nodes before volumes had home nodes;
+- volumes whose content is elsewhere: NFS, CIFS, a directory or device of the node, or a tmpfs (`device` or `type` in
+  the driver's options);
+- per-node volumes: those that a global service writes to, those of a service whose tasks cannot all be on one node, and
+  those that were in use on several nodes before volumes had home nodes;
 - volumes that no service writes to.
 
-`VolumeSpec.per_node` (`x-pyswarm` in a Compose file) overrides these rules. Tasks of global services are never bound to
-a node: each gets its node's own volume, except on the home node, where it shares the real one."""
+`VolumeSpec.per_node` (`x-pyswarm` in a Compose file) overrides these rules. A home node does not restrict the tasks of
+global services: each mounts the volume of that name on its own node. On the home node, that is the volume that the
+other services use."""
 
 from __future__ import annotations
 
@@ -65,8 +67,9 @@ class Homes:
                 yield name, mount
 
     def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
-        """Return the volume's record with the task's node as its home node. Returns None if that node is already the
-        home, or if no service writes to the volume."""
+        """Return the record of the volume `name` as it should be now that the task has a node, or None if it needs no
+        change. Usually the task's node becomes the home node. If the tasks that write to the volume cannot share a
+        node, it is marked as per-node instead. A volume that no service writes to gets no home node."""
         known = self.record(name)
         if known is not None and known.node_id == task.node_id:
             return None
@@ -82,9 +85,9 @@ class Homes:
         return replace(record, node_id=task.node_id, anywhere=False)
 
     def _reader_may_set_home(self, task: Task, name: str) -> bool:
-        """Return whether the node of a task that only reads the volume may become the volume's home node. That saves
-        the readers a move when a writer starts. It is not allowed if it would evict other readers, or if a writer could
-        not run on that node."""
+        """Return whether the node of a task that only reads the volume may become the volume's home node. The reader
+        then need not move when a task that writes to the volume starts later. This is not allowed if other tasks that
+        mount the volume already have a node, or if the writers' placement constraints exclude this node."""
         view, node = self._view, self._view.get(Node, task.node_id)
         wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
         if node is None or not node_matches(wanted, node):
@@ -93,8 +96,9 @@ class Homes:
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
     def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
-        """Return the spec for a new volume record: that of the volume that the mount names if it exists, or else the
-        mount's options."""
+        """Return the spec for a new volume record called `name`. It is copied from the volume that `mount.source`
+        names, if that has a record (as the template of a per-slot volume may), and is otherwise built from the mount's
+        options."""
         model = self.record(mount.source)
         if model is None:
             driver = mount.volume_driver or Driver(name="local")

@@ -1,7 +1,7 @@
 """The leader backs up consistency groups when they are due, and gives clients access to their backups.
 
-Backups share no lock with replicas and moves, so a backup server that hangs delays only the backups to that server.
-"""
+Backups share no lock with volume replication and moves, so a backup server that hangs delays only the backups to that
+server."""
 
 from __future__ import annotations
 

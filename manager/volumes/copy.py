@@ -55,8 +55,8 @@ Locks = defaultdict[str, asyncio.Lock]
 
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
-    """Return the record of a new volume that preserves a node's previous data of `volume`, after another copy has
-    replaced that data."""
+    """Return the record for a new volume `name` that holds the data that a node had in `volume` before a copy from
+    elsewhere replaced it. The node preserves that data under the new name instead of deleting it."""
     stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
     return Volume(
         id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
@@ -92,8 +92,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
 
 
 def non_credential_variable(secret: str) -> str:
-    """Return the first variable in a backup secret that is not a plain credential, because it could name a program or
-    file on the node. Returns "" if there is none."""
+    """Return the name of the first environment variable in a backup secret that is not a known credential variable, or
+    "" if there is none. Other variables are unsafe, because they could name a program or file on the node."""
     names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
@@ -108,7 +108,8 @@ def data_path_of(view: View, node_id: str) -> str:
 
 
 def supports_blocks(view: View, node_id: str) -> bool:
-    """Return whether the node's agent can transfer blocks and handle several volumes at once (0.3.0 or later)."""
+    """Return whether the node's agent can transfer only the changed blocks of a file, and can handle several volumes in
+    one command (version 0.3.0 or later)."""
     node = view.node(node_id)
     return node is not None and bool(node.description.volume_filesystem)
 
@@ -135,11 +136,11 @@ class Copy:
         self._target = target
 
     async def transfer(self, number: str, since: str = "") -> str:
-        """Run one incremental transfer (a pass) with the id `number`, which sends the changes since the earlier pass
-        `since`. Returns the id that was used.
+        """Run one incremental transfer (a pass), which sends the changes made since the earlier transfer with the id
+        `since`. `number` is the id for this transfer. Returns the id to pass as `since` next time.
 
-        Falls back to a full transfer if either node does not know `since`. Raises Unavailable if the connection to a
-        node is lost, and otherwise the error that the node reported."""
+        If either node does not know `since`, everything is sent, under a different id. Raises Unavailable if the
+        connection to a node is lost, or the error that a node reported."""
         try:
             await self._transfer(number, since)
         except Conflict:
@@ -157,7 +158,8 @@ class Copy:
         return await self._checked(number)
 
     async def send_staged(self, number: str, since: str) -> str:
-        """Transfer the snapshot that the source node has staged; see `GroupCopy`."""
+        """Transfer the snapshot that the source node has already taken for the whole consistency group (see
+        `GroupCopy`)."""
         await self._transfer(number, since, staged=True)
         return await self._checked(number)
 
@@ -213,9 +215,9 @@ class Copy:
         await ask_node(self._broker, self._target, request)
 
     async def complete(self, *, links: bool = True) -> bool:
-        """Return whether the source and target nodes have the same files in the volume. Pass `links=False` if the
-        target's copy is based on an earlier copy: the two share files through hard links, so link counts differ from
-        the source's."""
+        """Return whether the source and target nodes have the same files in the volume. `links=False` leaves the files'
+        hard link counts out of the comparison. Use it if the target already had a replica: the new copy shares
+        unchanged files with that replica through hard links, so its link counts differ from the source's."""
         return await self._digests_match(DigestVolume(name=self.name, links=links), links=links)
 
     async def _digests_match(self, source_request: DigestVolume, *, links: bool) -> bool:
@@ -226,10 +228,10 @@ class Copy:
         return source_digest == target_digest
 
     async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Make the received copy the volume's data on the target node. `copied` is the copy's snapshot time, if it is
-        to remain a replica.
+        """Make the target node replace the volume's data with the copy that it has received. If the copy is to serve as
+        a replica, pass the time of its snapshot as `copied`.
 
-        Returns the name of the volume in which the target's previous data was preserved, or ""."""
+        If the target preserved its previous data as a separate volume, returns that volume's name; otherwise ""."""
         request = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
         return (await ask_node(self._broker, self._target, request)).get("kept", "")  # older agents omit it
 

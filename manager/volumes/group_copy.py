@@ -28,8 +28,8 @@ from pyswarm.objects import VolumeCopy
 CLEANUP_TIMEOUT = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""
 LONG_PASS = 10.0
-"""A transfer that takes more than this many seconds is repeated, so that fewer changes are left for the time when
-containers are paused."""
+"""If copying the volumes while they are in use takes more than this many seconds, the changes made meanwhile are copied
+once more. That leaves fewer changes for the snapshot, during which containers are paused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,7 +33,7 @@ SHORT_PASS = 1.0
 final transfer."""
 MAX_PASSES = 5
 REPOSITORY_WAIT = 30.0
-"""Seconds that a restore waits for a backup to the same repository."""
+"""Seconds that a restore waits for a running backup to release the lock on the same repository."""
 CLEANUP_WAIT = 60.0
 """Seconds that the cleanup after a move may hold up the volume's next move or replica."""
 RETRY_DELAY = 2.0
@@ -136,7 +136,9 @@ class VolumeMover(VolumeWork):
                 lock.release()
 
     async def _copy_live(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Send the volume's changes repeatedly while it is in use, until a transfer is short or stops shrinking."""
+        """Run the first phase of a move, while the volume is still in use. The changes are sent repeatedly, until a
+        transfer is quick or no longer much quicker than the one before. For a restore, the backup is downloaded
+        instead."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # the new task will report the pull error
                 await copy.prepare(task)
@@ -172,15 +174,15 @@ class VolumeMover(VolumeWork):
         return replace(move, phase="finished", known=known)
 
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
-        """Download the backup to the target node without replacing the volume yet, unless this restore already did.
-        Returns the id of the backup's series."""
+        """Make the target node download the backup, without replacing the volume's data yet. The download is skipped if
+        this restore has already made it. Returns the id of the backup's series."""
         arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
-        """Return the id of this volume's backup from the point in time that its consistency group is restored to, or ""
-        if the volume is restored alone. All volumes of the group choose the same time, because none is backed up during
-        the restore."""
+        """When a whole consistency group is restored, return the id of this volume's backup from the group's common
+        point in time. Returns "" if the volume is restored alone. Each volume of the group makes this choice
+        separately, and all get the same point in time, because no new backups are made during the restore."""
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
@@ -227,7 +229,8 @@ def record_move(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
 
 
 def _arrived(before: Volume, after: Volume) -> bool:
-    """Return whether a move has completed."""
+    """Return whether this change of the volume's record completed a move from one node to another. A restore from a
+    backup does not count."""
     return (
         before.move is not None
         and not before.move.snapshot  # a restore does not come from the previous home

@@ -105,8 +105,8 @@ class ScheduledWork(VolumeWork, ABC):
         kept: Mapping[str, str] | None = None,
     ) -> None:
         """Apply `change` to the volumes' records in one transaction, skipping any volume whose home node has changed.
-        `kept` gives, for each volume, the name under which the node preserved its previous data as a separate
-        volume."""
+        If the node `node_id` preserved a volume's previous data as a separate volume, `kept` maps the original name to
+        the new one, and a record is created for the new volume."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

@@ -67,7 +67,8 @@ def _authorize_tag(access: Access, view: View, tag: str) -> None:
 
 
 def _local_name(image: str) -> str:
-    """Return the name of an image without a registry, namespace and tag; "" for any other image."""
+    """Return the bare name of a local image: "web" for "web:1.0". Returns "" if the reference is invalid, or has a
+    namespace or a registry other than `localhost`."""
     try:
         domain, _, path = parse(image).made_name.partition("/")
     except Invalid:

@@ -79,8 +79,8 @@ def _volumes(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def _volume(access: Access, view: View, arguments: Arguments) -> bool:
-    """Allow operators of the volume's stack. A removed volume is matched by its name, because its record is deleted
-    before its data."""
+    """Allow operators of the volume's stack. A removed volume's record is deleted before its data, so if there is no
+    record, the stack is taken from the prefix of the volume's name."""
     name = str(arguments.get("name") or "")
     volume = view.by_name(Volume, name)
     if volume is not None or access.may("operator"):

@@ -1,9 +1,8 @@
 """A rate limit against password guessing: after a few failed sign-ins, each further failure doubles the wait.
 
-Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. So
-that an attacker cannot lock a user out, an address from which the user has signed in before counts only its own
-failures for that account.
-"""
+Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. An
+attacker must not be able to lock a user out. If the user has signed in from an address before, attempts from there are
+therefore limited only by the failures for that account from that same address."""
 
 from __future__ import annotations
 

@@ -52,8 +52,8 @@ LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
 _SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
 _LOG_FILES = ("syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key")
 _PLACEHOLDER = re.compile(r"\{\{ *\.(Task\.(Slot|ID|Name)|Service\.(ID|Name)|Node\.(ID|Hostname)) *\}\}")
-"""The template placeholders allowed in a volume's name. Others could expand to any text on the node, after
-authorization."""
+"""The template placeholders that an operator may use in a volume's name. The node expands templates after the request
+was authorized, so with other placeholders the name could become that of any volume."""
 
 
 def of_task(task: TaskSpec) -> list[str]:

@@ -1,13 +1,14 @@
 """Role-based access control: the roles, the role that each control API method needs, and what a change may touch.
 Does no I/O.
 
-Administrators are unrestricted: users of the local socket, contexts without a user, and other managers. A registered
-user is checked in three ways, always on the leader:
+These callers are unrestricted administrators: users of the local socket, clients whose certificate names no user, and
+other managers. A registered user is checked in three ways, always on the leader:
 
 - `REQUIRED_ROLES` gives the role for each method, and `manager.control.auth.command_permissions` for each node command.
 - Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
-- Writes are checked by their result, inside their transaction. The user must own every changed object, before
-  and after, and a service may use only what they own (see also `manager.control.auth.privileges`)."""
+- Writes are checked inside their transaction, by looking at the objects that they changed. The user must be an operator
+  of each object's stack, both before and after the change, and a service may use only objects that its stack owns or
+  that are shared with it (see also `manager.control.auth.privileges`)."""
 
 from __future__ import annotations
 
@@ -143,8 +144,9 @@ class Access:
     # ------------------------------------------------------------------------------ writing
 
     def authorize_stack(self, view: View, request: DeployRequest) -> None:
-        """Raise PermissionDenied unless the user may deploy the stack. Names outside the stack are rejected before any
-        content is compared, so that a deploy cannot be used to guess a secret."""
+        """Raise PermissionDenied unless the user may deploy the stack. A deploy reports whether a secret's content has
+        changed, so objects named outside the stack are rejected first: otherwise a user could test guesses of another
+        stack's secret."""
         if self.may("operator"):
             return
         if not self.may("operator", request.stack):
@@ -255,7 +257,8 @@ class Access:
 
 
 def _authorize_domains(view: View, before: Object | None, after: Service) -> None:
-    """Raise PermissionDenied if a new or changed route is on another stack's host, or uses its secrets."""
+    """Raise PermissionDenied if a domain route that the service adds or changes uses a host name or a secret of another
+    stack."""
     spec, stack = after.spec, stack_of(after)
     known = before.spec.domains if isinstance(before, Service) else ()
     for route in (route for route in spec.domains if route not in known):
@@ -370,7 +373,8 @@ def _derived_from(obj: Object) -> list[str]:
 
 
 def _is_side_effect(changed: Changed) -> bool:
-    """Return whether the change is only a side effect, such as a node dropping its copies of a removed volume."""
+    """Return whether this is a change to a node's record that leaves its spec and role alone, and so needs no
+    permission. For example, removing a volume also removes its name from the nodes' volume lists."""
     before, after = changed.before, changed.after
     if not (isinstance(before, Node) and isinstance(after, Node)):
         return False
