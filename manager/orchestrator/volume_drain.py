@@ -1,8 +1,8 @@
 """Moves idle volumes, which no running task uses, off drained nodes.
 
 Idle volumes are those of finished jobs and stopped services, those whose move to a node completed after that node was
-drained, and those that no other node could take when the drain began. All volumes are checked at once, as a single work
-item. The volumes of running tasks are moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
+drained, and those that no other node could take when the drain began. All volumes are checked at once, under one work
+key. The volumes of running tasks are moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
 
 from __future__ import annotations
 
