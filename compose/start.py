@@ -29,7 +29,7 @@ OVERRIDE_FILES = (
 )
 MAX_ENV_BYTES = 512 * 1024
 PIPE_PATIENCE = 0.5
-"""Seconds to wait for data from a pipe that is given in place of a file."""
+"""Seconds to wait for a process to open a named pipe for writing, or for data from a device."""
 
 
 class Files(Protocol):
@@ -54,20 +54,24 @@ class Disk:
     def read(self, path: str, most: int) -> bytes:
         """Read at most `most` bytes from a file or pipe.
 
-        Raises OSError if a pipe sends nothing for `PIPE_PATIENCE` seconds, so that a FIFO in place of a file cannot
-        block the caller.
+        A pipe is read for as long as a process has it open for writing, as in `-c <(command)`. Raises OSError if a
+        named pipe has no writer or a device sends nothing, so that neither can block the caller.
         """
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
         with open(descriptor, "rb", buffering=0) as file:
-            if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            mode = os.fstat(descriptor).st_mode
+            if stat.S_ISREG(mode):
                 return file.read(most)
             data = bytearray()
             poll = select.poll()
             poll.register(descriptor, select.POLLIN | select.POLLHUP)
             while len(data) < most:
-                if not poll.poll(PIPE_PATIENCE * 1000):
+                ready = poll.poll(PIPE_PATIENCE * 1000)
+                chunk = file.read(min(most - len(data), 1 << 20))
+                if chunk is None and stat.S_ISFIFO(mode):  # it would block, so the pipe has a writer
+                    continue
+                if not chunk and not ready:
                     raise OSError(errno.ETIMEDOUT, "timed out waiting for data from this pipe")
-                chunk = os.read(descriptor, min(most - len(data), 1 << 20))
                 if not chunk:
                     break
                 data += chunk

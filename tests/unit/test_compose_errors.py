@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import resource
+import subprocess
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -14,6 +15,7 @@ import yaml
 from compose.errors import ComposeErrors
 from compose.load import find_files, list_variables, load_project, load_template
 from compose.project import Project, render
+from compose.start import PIPE_PATIENCE
 
 
 def _load(directory: Path, files: Mapping[str, str | bytes], **options: object) -> Project:
@@ -391,6 +393,15 @@ def test_a_pipe_without_a_writer_times_out(tmp_path: Path) -> None:
         tmp_path, {"compose.yml": "include: [pipe]\nservices: {a: {image: x, env_file: [./pipe]}}\n"}
     )
     assert any("timed out waiting for data from this pipe" in problem for problem in problems)
+
+
+def test_a_slow_command_that_writes_the_file_is_waited_for() -> None:
+    """As in `stack deploy -c <(sops --decrypt compose.yml)`."""
+    pause = f"sleep {PIPE_PATIENCE * 1.5}"
+    script = f"{pause}; echo services:; {pause}; echo '  a: {{image: piped}}'"
+    with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE) as writer:
+        project = load_project([f"/dev/fd/{writer.stdout.fileno()}"], project_name="p", environ={})
+    assert project.services["a"].image == "piped"
 
 
 def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
