@@ -205,7 +205,7 @@ class PeerTransfers:
         try:
             return await _open_in_thread(partial(self._connect, to, name, number), ssl.SSLSocket.close)
         except (OSError, ValueError) as error:
-            log.info("%s is transferred through the managers: %s: %s", name, to.at, error)
+            log.info("cannot connect to %s (%s): sending %s through the managers instead", to.at, error, name)
             self._last_failure[to.at] = self._clock.monotonic()
             return None
 

@@ -153,7 +153,7 @@ that need no cluster accept them there. See `Sources.of`."""
 
 @compose.command()
 @source_options
-@click.option("--stack", "as_stack", default="stack", help="Stack name to use for the check.")
+@click.option("--stack", "as_stack", default="stack", help="Check the files as if deployed under this name.")
 def check(as_stack: str, **options: Any) -> None:
     """Validate Compose files and check that they can be deployed as a stack. Exits with 1 if not."""
     from compose.convert import convert_stack

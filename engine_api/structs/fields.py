@@ -168,10 +168,10 @@ def parse(hint: Any, name: str, value: Any, where: str) -> Any:
             for key, shown in known.items()
             if shown in body
         }
-        try:
-            return cast("Callable[..., Any]", hint)(**given)
-        except TypeError as error:
-            raise Invalid(f"{where}: incomplete: {error}") from None
+        required = (f.name for f in own_fields(hint) if f.default is f.default_factory is dataclasses.MISSING)
+        if missing := [known[key] for key in required if key not in given]:
+            raise Invalid(f"{where}: required fields are missing: {', '.join(missing)}")
+        return cast("Callable[..., Any]", hint)(**given)
     if hint is float:
         return seconds(value, where) if name in _SECONDS else float(as_number(value, where))
     if hint is bool:

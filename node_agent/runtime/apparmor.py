@@ -33,14 +33,14 @@ _RULES = """
 
   deny mount,
 
-  # Of /proc processes may write what is their own, and the limits of shared memory.
+  # In /proc, only the per-process directories and the shared memory limits are writable.
   deny @{{PROC}}/* w,
   deny @{{PROC}}/{{[^1-9],[^1-9][^0-9],[^1-9s][^0-9y][^0-9s],[^1-9][^0-9][^0-9][^0-9/]*}}/** w,
   deny @{{PROC}}/sys/[^k]** w,
   deny @{{PROC}}/sys/kernel/{{?,??,[^s][^h][^m]**}} w,
   deny @{{PROC}}/{{sysrq-trigger,kcore}} rwklx,
 
-  # Of /sys the cgroups alone.
+  # In /sys, only the cgroup file system is writable.
   deny /sys/[^f]*/** wklx,
   deny /sys/f[^s]*/** wklx,
   deny /sys/fs/[^c]*/** wklx,

@@ -59,7 +59,7 @@ def test_status_codes(error: PyswarmError, status: int) -> None:
         ({"TaskTemplate": {"Networks": [{}]}}, r"TaskTemplate.Networks\[0\].Target is missing"),
         ({"EndpointSpec": {"Ports": [{"Protocol": "icmp"}]}}, r"EndpointSpec.Ports\[0\].Protocol"),
         ({"UpdateConfig": {"Delay": "1s"}}, "UpdateConfig.Delay must be a whole number"),
-        ({"DependsOn": [{}]}, r"Service.DependsOn\[0\]: incomplete"),
+        ({"DependsOn": [{}]}, r"Service.DependsOn\[0\]: required fields are missing: Service$"),
         ({"TaskTemplate": {"ContainerSpec": {"Privileged": "yes"}}}, "Privileged must be true or false"),
     ],
 )
