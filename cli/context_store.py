@@ -1,4 +1,5 @@
-"""Stores contexts: named connections to remote managers, each with addresses and, unless it uses SSH, a certificate.
+"""Stores contexts, similar to those of `docker context`: named connections to remote managers, each with addresses and,
+unless it uses SSH, a certificate.
 
 `$PYSWARM_CONFIG` (default `~/.pyswarm`) holds `config.json`, with the name of the current context, and
 `contexts/NAME/{meta.json,ca.pem,cert.pem,key.pem}`. Directories have mode 0700 and keys 0600. The context `default` is

@@ -1,4 +1,5 @@
-"""Registry credentials, stored where Docker stores them: in its config.json or a credential helper."""
+"""Registry credentials, stored where `docker login` stores them: in Docker's config.json, or in a credential store
+through its credential helper."""
 
 from __future__ import annotations
 

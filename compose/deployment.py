@@ -1,4 +1,4 @@
-"""Builds a stack's deploy request, and has the managers validate and plan it before anything changes."""
+"""Builds the request for a stack deploy, and has the managers validate and plan it before anything changes."""
 
 from __future__ import annotations
 

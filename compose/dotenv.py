@@ -1,4 +1,4 @@
-"""Parses `.env` and `env_file` files with Compose's grammar.
+"""Parses the environment variables in `.env` and `env_file` files, with Compose's grammar.
 
 A line is `NAME=value` or `NAME: value`, optionally preceded by `export`. A bare `NAME` takes its value from the
 surrounding environment. Unquoted values end at the end of the line or at ` #`. Single quotes are literal, and double

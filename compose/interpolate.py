@@ -1,4 +1,5 @@
-"""Variable interpolation: `$NAME`, `${NAME}` and all operators of the Compose Specification, which can be nested.
+"""Interpolation (variable substitution): `$NAME`, `${NAME}` and all operators of the Compose Specification, which can
+be nested.
 
 `${A:-x}` gives x if A is unset or empty, `${A:?x}` fails with the message x in that case, and `${A:+x}` gives x in the
 opposite case. Without the colon (`${A-x}`, `${A?x}`, `${A+x}`), an empty A counts as set. The operand x may itself

@@ -1,4 +1,5 @@
-"""Loads a project from its files by running the loader's passes in order.
+"""Loads a project from its Compose files (such as `compose.yaml` or `docker-compose.yml`) by running the loader's
+passes in order.
 
 For each file: parse (`compose.read`), interpolate variables (`interpolate`), validate and expand (`schema`), resolve
 paths (`paths`), then `extends` and `include`. Across all files: merge (`merge`), environment files, profiles, defaults

@@ -1,4 +1,5 @@
-"""Merges several files, or a service with the one it extends, by the rules of the Compose Specification.
+"""Merges a Compose file with its override files, or a service with the one it extends, by the rules of the Compose
+Specification.
 
 Mappings merge key by key, lists append, and any other value is replaced by the later one. The table `RULES` holds the
 exceptions. Both sides are in canonical form. `!reset` removes a value, and `!override` replaces it."""

@@ -1,6 +1,7 @@
 """Plans a deploy: compares the desired specs with the stack's current objects, and orders the changes.
 
-The changes are grouped into waves. Each wave depends only on earlier waves.
+The changes are grouped into waves. Each wave depends only on earlier waves. Planning changes nothing, so it serves as a
+dry run (`stack plan`), and shows any drift between the Compose file and the running stack.
 """
 
 from __future__ import annotations

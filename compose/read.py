@@ -1,8 +1,9 @@
 """Parses YAML into a tree as Compose does, with the position of every node and limits against hostile input.
 
-It uses libyaml's event parser. Plain scalars get the same types as in Compose's own YAML library: YAML 1.2 booleans
-(only `true` and `false`; `yes`, `no`, `on` and `off` are strings), integers in base 2, 8, 10 and 16 with underscores (a
-leading 0 means octal), floats and null. Dates remain strings."""
+It uses libyaml's event parser, and resolves YAML anchors, aliases and merge keys (`<<`). Plain scalars get the same
+types as in Compose's own YAML library: YAML 1.2 booleans (only `true` and `false`; `yes`, `no`, `on` and `off` are
+strings), integers in base 2, 8, 10 and 16 with underscores (a leading 0 means octal), floats and null. Dates remain
+strings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Parses the short syntaxes of ports, volumes, devices, hosts and commands into their long forms."""
+"""Parses the short syntax of ports, volumes, devices, hosts and commands into the long syntax."""
 
 from __future__ import annotations
 

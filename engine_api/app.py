@@ -1,5 +1,5 @@
-"""The HTTP application: negotiates the API version, routes requests to handlers, and converts errors to Docker's
-format."""
+"""The HTTP application of the Engine API (Docker's REST API): negotiates the API version, routes requests to handlers,
+and converts errors to Docker's format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Prometheus metrics at `/metrics`. Any manager reports the whole cluster.
+"""Prometheus metrics at `/metrics`, for monitoring. Any manager reports the whole cluster.
 
 Cluster metrics use the Docker daemon's names (`dockerd --metrics-addr`), and container metrics use cAdvisor's names
 with Swarm's labels, so that dashboards and alerts written for Swarm keep working."""

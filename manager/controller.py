@@ -1,4 +1,5 @@
-"""The leader's control loop: it stages requests, runs the reconcilers, and commits the result as one transaction.
+"""The leader's control loop (reconciliation loop), which moves the cluster toward its desired state: it stages
+requests, runs the reconcilers, and commits the result as one transaction.
 
 The leader's controller is the only writer. User requests and agents' status reports arrive as *mutations*: functions
 that change the cluster state. One iteration of the loop, a *round*, stages the waiting mutations in memory. It then

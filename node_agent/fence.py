@@ -1,8 +1,8 @@
 """Fencing: a node that has lost contact with the managers stops the tasks that will fail over to another node.
 
-This prevents split brain, in which two nodes write to replicas of one volume. Another node takes over a volume once
-the node that holds it has been down for the volume's `failover` time. The managers start that timer when they mark
-the node down. The node starts its own timer earlier, at its last contact with a manager:
+This prevents split brain, in which two nodes write to replicas of one volume during a network partition. Another node
+takes over a volume once the node that holds it has been down for the volume's `failover` time. The managers start that
+timer when they mark the node down. The node starts its own timer earlier, at its last contact with a manager:
 
 - After half of the `failover` time, the agent stops the tasks gracefully.
 - Shortly before the full time, `node_agent.fence_watchdog` kills the remaining containers, so that fencing also

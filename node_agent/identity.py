@@ -1,10 +1,10 @@
 """Certificate rotation: renews this node's certificate before it expires, and changes the node's role when it is
 promoted or demoted.
 
-A renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager certificate
-and starts a manager process, which joins the other managers automatically. A demoted node keeps its manager process
-running until its node record shows that it was removed from Raft, because the other managers may need it until that
-removal.
+A certificate renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager
+certificate and starts a manager process, which joins the other managers automatically. A demoted node keeps its manager
+process running until its node record shows that it was removed from Raft, because the other managers may need it until
+that removal.
 
 During a root CA rotation, the managers send the root certificates to trust, and the node record names the root that
 must sign this node's certificate.

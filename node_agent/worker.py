@@ -2,7 +2,7 @@
 
 The managers send the desired state (`apply`). The worker implements it through `node_agent.interfaces` and reports task
 statuses. It keeps working without a manager: the last assignments are saved on the tmpfs, so a restarted agent adopts
-running containers without restarting them, and exited ones with their exit codes."""
+running containers without restarting them (like Docker's live restore), and exited ones with their exit codes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The HTTP application: request checks, sessions, routes and error responses."""
+"""The HTTP application of the web UI (dashboard): request checks, sessions, routes and error responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Shell completion: the script that a shell loads, and completers for object names."""
+"""Shell completion (tab completion): the script that a shell loads, and completers for object names."""
 
 from __future__ import annotations
 

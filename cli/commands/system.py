@@ -1,4 +1,4 @@
-"""`pyswarm system`: info, df, prune, events."""
+"""`pyswarm system info`, `system df`, `system prune` and `system events`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""`pyswarm compose watch`: syncs, rebuilds or restarts services when files change, following `develop.watch`.
+"""`pyswarm compose watch`: syncs, rebuilds or restarts services when files change (hot reload), following
+`develop.watch`.
 
 inotify reports the changed paths. After a short quiet period they are matched against the rules, and each service gets
 the strongest action that its rules request: rebuild, then restart, then sync."""

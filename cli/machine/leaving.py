@@ -1,4 +1,5 @@
-"""`pyswarm leave`: takes a node out of its cluster and removes the cluster's state from the machine.
+"""`pyswarm leave`: takes a node out of its cluster and removes the cluster's state from the machine. This is also the
+first step to uninstall pyswarm.
 
 A worker stops its containers and notifies a manager, so that it is marked Down immediately. A manager leaves only with
 --force. It first demotes itself, which removes its Raft member and leaves the others a healthy quorum. If that is

@@ -1,4 +1,4 @@
-"""Upgrades a cluster node by node, and checks each node before it continues with the next."""
+"""Upgrades a cluster node by node (a rolling upgrade), and checks each node before it continues with the next."""
 
 from __future__ import annotations
 

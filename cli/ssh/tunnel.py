@@ -1,4 +1,4 @@
-"""Carries the control API over SSH, to the first of several managers that answers."""
+"""Carries the control API through an SSH tunnel, to the first of several managers that answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""POST /commit: creates an image from a container and its configuration."""
+"""POST /commit (`docker commit`): creates an image from a container and its configuration."""
 
 from __future__ import annotations
 

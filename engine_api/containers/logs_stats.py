@@ -1,4 +1,4 @@
-"""Finds containers and reports their image, logs, stats and processes."""
+"""Finds containers and reports their image, logs, resource usage (`docker stats`) and processes (`docker top`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Disk usage of images, containers and volumes on this manager's node."""
+"""Disk usage (`docker system df`) of images, containers and volumes on this manager's node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Allocates subnets and VXLAN network identifiers, and checks the subnets that users request."""
+"""Allocates subnets and VXLAN network identifiers, and checks the subnets that users request. A network that requests
+no subnet gets one from the cluster's default address pool (`--default-addr-pool`)."""
 
 from __future__ import annotations
 

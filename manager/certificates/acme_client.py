@@ -1,4 +1,4 @@
-"""Single requests to an ACME CA (RFC 8555), through the `acme` library.
+"""Single requests to an ACME CA (RFC 8555) such as Let's Encrypt, through the `acme` library.
 
 Every method blocks, and importing the library takes a quarter of a second: do both in a thread. The library's own
 polling loops are not used, because they could be neither cancelled nor resumed by another manager."""

@@ -1,4 +1,5 @@
-"""Proves control of a name to an ACME CA: through the nodes' proxies (HTTP-01), or the user's command (DNS-01)."""
+"""Proves control of a name to an ACME CA: with an HTTP challenge (HTTP-01), which the nodes' proxies answer, or a
+DNS challenge (DNS-01), which runs the user's command. A wildcard certificate needs the DNS challenge."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When a certificate is renewed, and when a failed attempt is repeated. Does no I/O."""
+"""Decides when a domain's certificate renewal is due, and when a failed attempt is repeated. Does no I/O."""
 
 from __future__ import annotations
 

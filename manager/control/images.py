@@ -1,4 +1,5 @@
-"""Resolves services' images: their registry credentials, the digests they are pinned to, and whether they exist."""
+"""Resolves services' images: their credentials for registry authentication, the digests that their tags point to
+(digest pinning), and whether they exist."""
 
 from __future__ import annotations
 

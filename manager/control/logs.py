@@ -1,4 +1,4 @@
-"""Collects the logs of services and tasks from their nodes into one stream.
+"""Collects the logs of services and tasks from their nodes into one stream, as for `service logs`.
 
 An unreachable node produces a warning, and the stream continues without its lines. Without --follow, the lines of all
 tasks are sorted by time; with it, they are sent as they arrive."""

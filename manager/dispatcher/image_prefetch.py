@@ -1,4 +1,4 @@
-"""Sends a service's new image to all of its nodes as soon as the service changes.
+"""Sends a service's new image to all of its nodes as soon as the service changes (a prefetch, or pre-pull).
 
 A rolling update prepares one task at a time, so without this each node would start its transfer only when the previous
 node is done. A failed prefetch is harmless: the new task tries again, and reports the error."""

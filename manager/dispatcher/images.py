@@ -1,4 +1,5 @@
-"""Copies images between nodes, for a node that needs an image and cannot pull it from a registry.
+"""Image distribution: copies images between nodes, for a node that needs an image and cannot pull it from a registry,
+as in an air-gapped cluster.
 
 A node sends an image to only a few nodes at a time, and each node that has received it becomes a source for others. The
 node that built the image therefore sends a number of copies that grows only logarithmically with the number of nodes.

@@ -48,7 +48,7 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
 
 
 def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> tuple[ProxyTarget, ...]:
-    """Return the targets with the weights that give a canary its share of the requests."""
+    """Return the targets with the weights that give a canary its share of the requests (traffic splitting)."""
     settings = canary.current(service)
     if settings is None:
         return tuple(targets)

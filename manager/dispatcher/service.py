@@ -1,5 +1,5 @@
-"""The Dispatcher gRPC service: registers agents, tracks their heartbeats, sends them their assignments, and receives
-their status reports.
+"""The Dispatcher gRPC service: registers agents, tracks their heartbeats to detect node failures, sends them their
+assignments, and receives their status reports.
 
 Heartbeats are kept in memory; only a change of a node's state is stored. A node is DOWN after `heartbeat_grace` periods
 without a heartbeat. Time during which this process was stalled (by SIGSTOP or an overloaded machine) is not counted. A

@@ -1,4 +1,5 @@
-"""Polls the stacks' git repositories and deploys their new commits. Runs on the leader.
+"""Continuous deployment from git (GitOps): polls the stacks' repositories and deploys their new commits. Runs on the
+leader.
 
 Only the time of the next check is kept in memory. A new leader checks every repository immediately, and so restarts
 a deploy that was interrupted."""

@@ -3,7 +3,8 @@
 Without autolock, the store's encryption key and the node's private key are plain files in the state directory. With it,
 both are in one file encrypted with the unlock key, which is never on a manager's disk in plain text. While the machine
 is up, the node's key is on the run directory's tmpfs so that the agent keeps working. The store's key is only in the
-manager's memory, so a restarted manager waits to be unlocked.
+manager's memory, so a restarted manager waits to be unlocked. After an unlock key rotation, the file is encrypted again
+with the new key.
 
     state/manager/seal.key       without autolock
     state/manager/keys.locked    with it: both keys, AES-256-GCM under the unlock key

@@ -1,4 +1,5 @@
-"""Sends one notification with Apprise. It runs as a child process, so that the manager never loads that library.
+"""Sends one notification with Apprise, to email, Slack, a webhook or another of its services. This module runs as a
+child process, so that the manager never loads that library.
 
 Standard input has `{"url", "message": {"title", "body", "level"} or null}`, and standard output gets `{"service",
 "error"}`. An empty `service` means that the URL is invalid."""

@@ -1,5 +1,5 @@
-"""Ends the canary phase of an update: the error rate that the proxies measured decides whether the update continues or
-is rolled back.
+"""Ends the canary phase of an update (a canary release): the error rate that the proxies measured decides whether the
+update continues or is rolled back.
 
 `manager.orchestrator.update` begins the phase, and starts a few tasks of the new version next to the old ones. The only
 stored state is `Service.in_canary`. A new leader still reaches the same decision, because the phase is timed from when

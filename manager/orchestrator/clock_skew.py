@@ -1,5 +1,5 @@
 """Corrects stored timestamps that lie in the future, because the clock was set back or a previous leader's clock was
-ahead.
+ahead (clock skew).
 
 Without this, restarts, updates, cron jobs and backups would wait until that future time, and an exited task would look
 newer than its replacement. All future timestamps are moved back by the same amount, chosen so that the latest one

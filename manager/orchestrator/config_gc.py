@@ -1,9 +1,9 @@
 """Garbage collection of secrets and configs: deletes old versions once no service, rollback spec, task or revision
 needs them.
 
-Old versions come from deploys. When the content of a stack's secret or config changes, the deploy creates a new object,
-with its own name and the label `pyswarm.version-of`, and updates the services to use it. Each secret and config is
-reconciled separately."""
+Old versions come from config and secret rotation. When the content of a stack's secret or config changes, the next
+deploy creates a new object, with its own name and the label `pyswarm.version-of`, and updates the services to use it.
+Each secret and config is reconciled separately."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cron jobs: starts a job's next run (iteration) on its schedule.
+"""Scheduled jobs (cron jobs): starts a job's next run (iteration) on its schedule.
 
 Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is caught up, and only if it is not older
 than `starting_deadline`. With `concurrency: forbid`, a run that is due waits until the previous run has finished, and

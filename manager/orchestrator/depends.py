@@ -1,4 +1,4 @@
-"""Evaluates `depends_on`: which dependencies a task must wait for before it may start.
+"""Evaluates the startup order (`depends_on`): which dependencies a task must wait for before it may start.
 
 A dependency is met when:
 
@@ -7,6 +7,9 @@ A dependency is met when:
   RUNNING at its first successful check);
 - `service_completed_successfully`: every slot has completed successfully with the current spec (for a job: all
   completions of its current iteration).
+
+A service that others wait for with `service_completed_successfully` is the closest equivalent of an init container, but
+it does not run again before every task.
 
 As in Docker Compose, a dependency with zero replicas is not waited for. While a dependency's update is paused, tasks of
 its previous spec count too, because they are not going to be replaced. Dependencies only delay a task's start: no task

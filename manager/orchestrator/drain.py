@@ -1,4 +1,4 @@
-"""Moves tasks off a drained node without downtime.
+"""Moves tasks to other nodes with zero downtime during a node drain.
 
 This applies to services with the update order `start-first`, which allows two tasks of one replica to run at the same
 time. The replacement task is started on another node first (marked with `rollout="moving"`), and the old task is

@@ -1,4 +1,5 @@
-"""Jobs: tasks that run to completion, a number of times (replicated) or once on every node (global).
+"""Jobs: tasks that run to completion. A replicated job (mode `replicated-job`) runs a given number of them, and a
+global job (mode `global-job`) runs one on every node.
 
 A job runs in iterations. A new iteration starts when the task spec changes, when a user forces an update, or on the
 job's schedule (see `cron`). Slots are numbered from 1 to `total_completions`. A failed task is retried in its slot

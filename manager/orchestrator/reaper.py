@@ -1,4 +1,5 @@
-"""Deletes records: removed tasks that have stopped, task history beyond the limit, and removed services.
+"""The task reaper deletes records: removed tasks that have stopped, task history beyond `--task-history-limit`, and
+removed services.
 
 A node that is down does not delay a service's removal. The service's tasks on that node stay on record, and keep their
 resources, until the node returns and stops them. Removed networks are deleted by the allocator.

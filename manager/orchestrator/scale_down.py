@@ -1,4 +1,4 @@
-"""Chooses the slots to remove when a service is scaled down, using the scheduler's ranking in reverse."""
+"""Chooses the slots to remove in order to scale down a service, using the scheduler's ranking in reverse."""
 
 from __future__ import annotations
 

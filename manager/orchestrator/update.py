@@ -1,11 +1,15 @@
-"""Rolling updates (zero-downtime with `start-first`) and rollbacks. All their state is in the service and its tasks.
+"""Rolling updates and rollbacks (`update_config`, `rollback_config`). All their state is in the service and its tasks.
+
+The update order `start-first` allows zero-downtime deploys. A rolling restart (a force update,
+`service update --force`) is an update like any other.
 
 An update is in progress while the service's `update_status` is `updating` or `rollback_started`. It gives each slot
 (replica) a new task, marked with `rollout="replacing"` if the slot has a running task and `rollout="filling"` if not. A
 new task is *in flight* until it has been RUNNING for the update's `delay`, and at most `parallelism` tasks are in
 flight. A new task has failed if it exits before it is RUNNING, or within the `monitor` period after that; its retries
 are marked with `rollout="failed"`. When the share of failed slots exceeds `max_failure_ratio`, the `failure_action` is
-taken. The update is complete when every slot has its new task and the `monitor` periods are over.
+taken: pause, continue, or an automatic rollback. The update is complete when every slot has its new task and the
+`monitor` periods are over.
 
 A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
 secrets and networks are in place. A slow or failing pull therefore causes no downtime. A new task that needs the old

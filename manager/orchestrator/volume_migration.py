@@ -1,4 +1,5 @@
-"""The state machine of volume moves: when services stop, when the home node changes, and when a move is aborted.
+"""The state machine of volume moves (volume migration between nodes): when services stop, when the home node changes,
+and when a move is aborted.
 
 Volumes that are mounted by the same tasks move together, as a group. One transaction changes the home node of the whole
 group. Until that transaction, the old node has the authoritative data; after it, the new node does. Each volume goes

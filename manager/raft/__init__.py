@@ -1,1 +1,2 @@
-"""The managers' Raft group, for high availability: the etcd child process, quorum, membership, joining and leaving."""
+"""The managers' Raft consensus group, for high availability: the etcd child process, quorum, membership, joining and
+leaving."""

@@ -1,5 +1,5 @@
-"""Updates services that have `auto_update` when their image tag points to a new digest. Runs on the leader. Each update
-is a revision of the stack, and is rolled back if it fails.
+"""Image auto-update, similar to Watchtower: updates services that have `auto_update` when their image tag points to a
+new digest. Runs on the leader. Each update is a revision of the stack, and is rolled back if it fails.
 
 The time of the last check is not stored, so a new leader checks every tag immediately."""
 

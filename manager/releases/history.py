@@ -1,4 +1,5 @@
-"""Adds revisions to a stack's history, and keeps the history bounded. Each function runs inside a mutation."""
+"""Adds revisions to a stack's deployment history, and keeps the history bounded. Each function runs inside a
+mutation."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """Filters that decide which nodes a task may run on: availability (a paused node is cordoned), placement constraints,
-platform, resources and ports.
+platform, resource reservations, max replicas per node (`max_replicas_per_node`) and host ports.
 
 A filter takes a task's request and one node, and returns the reason why the node is unsuitable, or None. `STATIC`
 filters read only the node's record; `DYNAMIC` filters also read what its tasks have reserved. The first reason found is

@@ -1,13 +1,13 @@
 """Ranks nodes for placing a service's next task, and ranks tasks for removal.
 
 The default strategy, spread, acts as a soft anti-affinity between replicas. If the service has placement preferences,
-these divide the nodes by label value into nested groups (the branches of the *preference tree*), and the group with the
-fewest tasks of the service is chosen. Within a group, nodes on which this version of the service recently failed at
-least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks of the service comes first, then the one
-with the fewest tasks in total.
+these divide the nodes by label value (such as their availability zone) into nested groups (the branches of the
+*preference tree*), and the group with the fewest tasks of the service is chosen. Within a group, nodes on which this
+version of the service recently failed at least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks
+of the service comes first, then the one with the fewest tasks in total.
 
-The binpack strategy prefers the node with the most reserved resources. Scaling down removes tasks in the reverse order
-of placement."""
+The `binpack` strategy (bin packing) prefers the node with the most reserved resources. Scaling down removes tasks in
+the reverse order of placement."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Binds named volumes to home nodes, and tasks to the nodes that have their volumes.
+"""Binds named volumes to home nodes, and tasks to the nodes that have their volumes, so that a stateful service stays
+with its data.
 
 A named volume exists once in the cluster. Its data is on its home node (`Volume.node_id`), which is the node of the
 first task that mounts it writable. If a read-only task is placed first, that task's node can become the home node

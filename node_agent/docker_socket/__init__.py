@@ -1,1 +1,1 @@
-"""The Docker socket that containers on this node can mount."""
+"""The Docker socket (`/var/run/docker.sock`) that containers on this node can mount."""

@@ -1,4 +1,4 @@
-"""Write, read and merge Docker's image archives (`docker save`).
+"""Write, read and merge Docker's image archives (`docker save`, `docker load`).
 
 Loading an image from an archive gives it a new manifest, and so a new digest. Services are pinned to the original
 digest, so pyswarm also stores the image's original manifests in the archive, in a file that Docker ignores.

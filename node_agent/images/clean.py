@@ -1,4 +1,5 @@
-"""Remove images: by name, when they are unused (prune), and when the disk fills up (garbage collection)."""
+"""Remove images: by name, when they are dangling or unused (`image prune`), and when the disk fills up (garbage
+collection)."""
 
 from __future__ import annotations
 

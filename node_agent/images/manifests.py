@@ -1,4 +1,4 @@
-"""Parses image manifests and indexes, tolerating malformed ones. Does no I/O."""
+"""Parses image manifests and image indexes (manifest lists), tolerating malformed ones. Does no I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Platforms as images name them: `linux/amd64`, `linux/arm/v7`."""
+"""Platforms as images name them (`linux/amd64`, `linux/arm/v7`), and the node platforms that can run a single-platform
+or multi-arch image."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """Provide an image according to its pull policy: from this node's store, its registry or another node.
 
-Registry authentication uses the credentials that `--with-registry-auth` stored with the service.
+An image pull from a private registry uses the registry authentication credentials that `--with-registry-auth` stored
+with the service.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Build a translated Dockerfile stage by stage, giving buildah only the steps that the cache does not have."""
+"""Build a translated Dockerfile, which may be multi-stage, one stage at a time, giving buildah only the steps that the
+cache does not have."""
 
 from __future__ import annotations
 

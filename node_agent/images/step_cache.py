@@ -1,4 +1,5 @@
-"""The index of the build cache. It maps a key, which covers all inputs of a build step, to the image it produced.
+"""The index of the build cache (layer cache). It maps a key, which covers all inputs of a build step, to the image it
+produced.
 
 buildah finds a cached COPY only after it has copied the files again, and mounts a container for every cached step. A
 lookup here costs neither."""

@@ -1,4 +1,5 @@
-"""Forwards a container's log to a log server if its log driver is `syslog`, `journald`, `gelf` or `fluentd`.
+"""Log forwarding: sends a container's log to a log server if its log driver is `syslog`, `journald`, `gelf` or
+`fluentd`.
 
 The log is still stored on the node, so an unreachable server only causes a delay: the server receives the lines
 when it is back, unless log rotation has deleted them. The position up to which the log was forwarded is saved next

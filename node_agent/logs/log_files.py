@@ -1,8 +1,8 @@
 """Reads and follows the container log files that conmon writes, and does their log rotation.
 
-The format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for a partial line and `F` for the final
-piece. conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and so on. Lines do not pass through the
-agent, so none are lost while it is down.
+Even with the `json-file` logging driver, the format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for
+a partial line and `F` for the final piece. conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and
+so on. Lines do not pass through the agent, so none are lost while it is down.
 
 Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one. Until it does,
 conmon keeps writing to the renamed file. A reader knows that a file is complete when the name `log` refers to a

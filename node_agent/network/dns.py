@@ -1,5 +1,5 @@
-"""The embedded DNS server at 127.0.0.11 in each task. It resolves the names on the task's networks from memory and
-forwards all other queries.
+"""Service discovery: the embedded DNS server at 127.0.0.11 in each task. It resolves the names on the task's networks
+from memory and forwards all other queries.
 
 A service's name resolves to its VIP, or in the `dnsrr` endpoint mode (DNS round robin) to the addresses of its
 healthy tasks. `plan.service_names` builds these records, and this module rotates the addresses from one answer to

@@ -1,4 +1,4 @@
-"""Carries encrypted networks between nodes through a WireGuard device in a separate network namespace, the
+"""Carries encrypted overlay networks between nodes through a WireGuard device in a separate network namespace, the
 *tunnel*.
 
 The device is created in the host's namespace and then moved into the tunnel; its encrypted outer packets keep using

@@ -1,5 +1,5 @@
-"""The node's HTTP reverse proxy (ingress), with TLS termination: an HAProxy that serves the cluster's domains and
-keeps running while the agent restarts.
+"""The node's HTTP reverse proxy (ingress), with TLS termination and host-based and path-based routing: an HAProxy that
+serves the cluster's domains and keeps running while the agent restarts.
 
 The managers send a `ProxyTable` of routes, tasks and certificates. The module `service` receives the table,
 `driver` applies it to HAProxy, and `haproxy` runs the HAProxy process. The other modules do no I/O:

@@ -1,5 +1,8 @@
 """Translates a route's options into the lines of its HAProxy backend. Does no I/O.
 
+The options include the IP allowlist, the HTTPS redirect, basic authentication, custom headers (for HSTS or CORS, for
+example) and sticky sessions (session affinity).
+
 The managers have validated every field. Free text is also quoted here, so that HAProxy cannot read it as
 configuration."""
 

@@ -1,4 +1,4 @@
-"""Runs commands in a running container with `runc exec`, and handles their streams and exit.
+"""Runs commands in a running container with `runc exec` (as for `docker exec`), and handles their streams and exit.
 
 The runtime is started with pipes or a terminal, and relays between them and the process in the container. Output and
 the runtime's exit arrive through the event loop, without polling. The agent does not control the command's process

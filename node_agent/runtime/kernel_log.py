@@ -1,4 +1,5 @@
-"""Finds OOM kills in the kernel's log, for containers whose cgroup no longer exists.
+"""Finds OOM kills (processes killed for running out of memory) in the kernel's log, for containers whose cgroup no
+longer exists.
 
 systemd removes a container's scope as soon as it is empty, often before conmon or the agent has read `memory.events`.
 The kernel's log still names the victim and its cgroup (mm/oom_kill.c).

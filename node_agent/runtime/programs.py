@@ -1,4 +1,4 @@
-"""Finds and runs this node's OCI runtimes."""
+"""Finds and runs this node's OCI runtimes: runc, or another container runtime such as crun, gVisor's runsc or Kata."""
 
 from __future__ import annotations
 

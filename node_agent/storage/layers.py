@@ -1,4 +1,5 @@
-"""Writable layers: each container's changes on top of its image, stored in `tasks/<id>/upper`.
+"""Writable layers: each container's changes on top of its image, stored in `tasks/<id>/upper`. They are mounted with
+overlayfs, as by Docker's `overlay2` storage driver.
 
 A service task has its own layer, which is deleted with the task. A standalone container (as from `docker run`) gets a
 new task each time it starts, so its layer is named after the container's id instead. All of that container's tasks, and

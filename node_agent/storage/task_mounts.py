@@ -1,6 +1,7 @@
 """Prepares a container's mounts: volumes, bind mounts and tmpfs.
 
-Mounts are made with mount(2), without a subprocess."""
+Mounts are made with mount(2), without a subprocess. An empty volume is first filled with the image's files, unless the
+mount sets `nocopy` or `subpath`."""
 
 from __future__ import annotations
 

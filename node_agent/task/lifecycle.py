@@ -1,4 +1,5 @@
-"""The task lifecycle on a node, as pure functions: the next step, the meaning of an exit, and health checks.
+"""The task lifecycle on a node, as pure functions: the next step for each task state, the meaning of an exit, and the
+results of health checks (including their start period).
 
 Modelled on SwarmKit's `exec.Do` (agent/exec/controller.go) and moby's health monitor (daemon/health.go). These
 functions do no I/O and read no clock; the task's supervisor carries out their decisions."""

@@ -2,7 +2,10 @@
 
 `node_agent.task.lifecycle` chooses each step. A step succeeds, fails the task with a reason, or is cancelled by a stop
 request; errors never escape the supervisor. Progress is recorded on the tmpfs, so that a restarted agent resumes where
-the previous one stopped."""
+the previous one stopped.
+
+A stop request starts a graceful shutdown: connection draining, the `pre_stop` hooks, the stop signal, and SIGKILL if
+the container is still running after `stop_grace_period`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """Back up, list, verify and restore volumes with restic, or export them as tar archives.
 
-Volumes are first mirrored into a scratch directory from one snapshot, so no container stays frozen during the
-upload."""
+Volumes are first mirrored into a scratch directory from one snapshot, so no container stays frozen during the upload.
+The restic repository can be on S3, on an SFTP server or in a directory. Old backups are deleted according to the
+volume's retention policy (`keep`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pauses (freezes) the containers that use a volume, so that a consistent copy of the volume can be made.
+"""Pauses (freezes) the containers that use a volume, so that a consistent copy (a volume snapshot) can be made.
 
 Such a copy is crash-consistent: it looks like the result of a power cut, which databases are designed to recover from.
 A hook command in the container may flush the data before the pause (`before`), and another may run after it (`after`).

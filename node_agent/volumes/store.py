@@ -1,4 +1,7 @@
-"""This node's volumes of the local driver, stored in `volumes/<name>/_data` with their metadata next to it.
+"""This node's named volumes and anonymous volumes, stored in `volumes/<name>/_data` with their metadata next to it.
+
+This is Docker's `local` volume driver. With `driver_opts`, a volume is mounted from an external source, such as an NFS
+or CIFS (SMB) share.
 
 All calls block; `Storage` runs the slow ones in a thread."""
 

@@ -1,4 +1,7 @@
-"""A node's settings (addresses, ports, identity, paths): written by `init` and `join`, and read by its daemons.
+"""A node's settings (advertise address, data path address, ports, identity, paths): written by `init` and `join`, and
+read by its daemons.
+
+`node.json` corresponds to Docker's `daemon.json`, and the state directory (`<state>`) to Docker's `data-root`.
 
 <state>/node.json        the settings (`NodeConfig`)
 <state>/certs/           ca.pem, node.pem, node.key: the node's identity (0600)

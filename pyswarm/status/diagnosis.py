@@ -1,4 +1,5 @@
-"""Explain the health of a service, task, node, volume or stack in a few sentences, for `pyswarm why` and the web UI.
+"""Explain the health of a service, task, node, volume or stack in a few sentences, for troubleshooting with
+`pyswarm why` and the web UI.
 
 `pyswarm.status.health` decides whether an object is healthy. A diagnosis (`Answer`) adds how long the problem has
 lasted, what the cluster has tried, what the user can do, and which task's log has the details."""

@@ -1,9 +1,9 @@
 """Decides whether and when a task that has exited is replaced, and which restart counters its replacement inherits.
 
-Implements Swarm's restart policy (condition, delay 5 s, max_attempts, window), plus exponential backoff for crash
-loops: the n-th consecutive crash waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if that is longer). The
-backoff resets once a task has run for at least a minute, and at least twice as long as the delay before its start. A
-successful exit is never a crash."""
+Implements Swarm's restart policy (`restart_policy`: condition, delay 5 s, max_attempts, window), plus exponential
+backoff for crash loops: the n-th consecutive crash waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if
+that is longer). The backoff resets once a task has run for at least a minute, and at least twice as long as the delay
+before its start. A successful exit is never a crash."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cluster's public key infrastructure: the root CA, node certificates, requests, join tokens and identities.
+"""The cluster's public key infrastructure (PKI): the root CA, node certificates, requests, join tokens and identities.
 
 Nodes and clients use these certificates for mutual TLS (mTLS). Keys are ECDSA P-256. As in Swarm, a certificate's
 subject identifies its owner:

@@ -1,5 +1,5 @@
-"""gRPC stubs, servers and credentials, built from the table of methods, and the mapping between errors and status
-codes.
+"""gRPC stubs and servers, built from the table of methods; credentials for mutual TLS (mTLS); and the mapping between
+errors and status codes.
 
 An error travels as a status: its class selects the code, its text is the details, and its class name is sent as
 trailing metadata, so that the caller gets the same class that was raised."""

@@ -1,4 +1,5 @@
-"""Validates a network's address settings, with the same rules for files, commands and managers. Does no I/O."""
+"""Validates a network's address settings (its IPAM address pools), with the same rules for files, commands and
+managers. Does no I/O."""
 
 from __future__ import annotations
 

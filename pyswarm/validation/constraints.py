@@ -1,7 +1,9 @@
 """Placement constraints: `node.labels.disk==ssd`, `node.role!=manager`, ...
 
-The grammar and semantics are Swarm's: a key, `==` or `!=`, and a value. Both sides are compared in full and
-case-insensitively, and a missing label counts as empty. `node.ip` takes an address or a subnet in CIDR form."""
+The grammar and semantics are Swarm's: a key, `==` or `!=`, and a value. The key names a node label
+(`node.labels.NAME`), an engine label (`engine.labels.NAME`) or a property of the node, such as its role. Both sides are
+compared in full and case-insensitively, and a missing label counts as empty. `node.ip` takes an address or a subnet in
+CIDR form."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
 """Cron schedules: computes a job's next run time. Does no I/O.
 
-A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), a macro (`@hourly`, ...),
-or `@every DURATION`. Times are in the schedule's time zone. When daylight saving time skips a scheduled time, the job
-runs right after the clock change. When it repeats a scheduled time, the job runs only once. Neither rule applies to a
-schedule that matches every hour.
+A schedule is a cron expression of five fields (minute, hour, day of month, month, day of week) as in crontab(5), a
+macro (`@hourly`, ...), or `@every DURATION`. Times are in the schedule's time zone. When daylight saving time skips a
+scheduled time, the job runs right after the clock change. When it repeats a scheduled time, the job runs only once.
+Neither rule applies to a schedule that matches every hour.
 
 The library cronsim (2.9) is not used, because within a repeated hour it returns a next time that has already passed."""
 

@@ -1,4 +1,5 @@
-"""Swarm's Go templates, such as `{{.Service.Name}}`, in hostnames, environments, mounts, secrets and configs."""
+"""Swarm's Go templates, such as `{{.Service.Name}}` or `{{.Task.Slot}}`, in hostnames, environments, mounts, secrets
+and configs."""
 
 from __future__ import annotations
 

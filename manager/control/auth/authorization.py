@@ -1,5 +1,6 @@
-"""Enforces role-based access control in front of the leader's Control service. Users may call only the methods that
-their role allows, and their open streams are closed as soon as their role changes. Administrators are not checked."""
+"""Authorization: enforces role-based access control in front of the leader's Control service. Users may call only the
+methods that their role allows, and their open streams are closed as soon as their role changes. Administrators are not
+checked."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""A rate limit against password guessing: after a few failed sign-ins, each further failure doubles the wait.
+"""A rate limit against password guessing (brute force attacks): after a few failed sign-ins, each further failure
+doubles the wait.
 
 Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. An
 attacker must not be able to lock a user out. If the user has signed in from an address before, attempts from there are

@@ -1,5 +1,5 @@
-"""Role-based access control: the roles, the role that each control API method needs, and what a change may touch.
-Does no I/O.
+"""Role-based access control (RBAC): the roles, the role that each control API method needs, and what a change may
+touch. Does no I/O.
 
 These callers are unrestricted administrators: users of the local socket, clients whose certificate names no user, and
 other managers. A registered user is checked in three ways, always on the leader:

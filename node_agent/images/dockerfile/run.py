@@ -1,4 +1,4 @@
-"""Translate the command and the mounts of `RUN`.
+"""Translate the command and the mounts of `RUN`, such as bind mounts, cache mounts and build secrets.
 
 buildah 1.28 has no here-documents, accepts only absolute mount targets, provides secrets only as files, and takes a
 step from its cache even if the mounted files have changed.

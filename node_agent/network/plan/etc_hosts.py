@@ -1,4 +1,5 @@
-"""Builds a container's hostname and /etc/hosts."""
+"""Builds a container's hostname and /etc/hosts, including `extra_hosts` entries such as
+`host.docker.internal:host-gateway`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Plans one network on this node: its bridge and VXLAN device, forwarding entries, and load balancing for VIPs."""
+"""Plans one network, usually an overlay network, on this node: its bridge and VXLAN device, forwarding entries, and the
+load balancer rules for each service's virtual IP (VIP)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Plans the nftables rules for published ports and the routing mesh, on the host and in the overlay namespace."""
+"""Plans the nftables rules for published ports and the routing mesh, on the host and in the overlay namespace. The
+routing mesh preserves the client's address (source IP)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Builds a container's /etc/resolv.conf from its spec and the host's resolv.conf."""
+"""Builds a container's /etc/resolv.conf from the custom DNS settings in its spec (`dns`, `dns_search`, `dns_opt`) and
+the host's resolv.conf."""
 
 from __future__ import annotations
 

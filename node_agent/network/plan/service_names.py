@@ -1,7 +1,7 @@
 """Service discovery: builds one DNS zone per network.
 
-A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in
-the `dnsrr` endpoint mode (DNS round robin).
+A service's name resolves to its VIP in the `vip` endpoint mode, and to the addresses of all its healthy tasks in the
+`dnsrr` endpoint mode (DNS round robin). A service's network aliases resolve like its name.
 """
 
 from __future__ import annotations

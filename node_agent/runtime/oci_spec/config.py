@@ -1,5 +1,6 @@
 """Assembles a container's OCI configuration from the sections that the other modules of this package build. The `linux`
-section is built here, apart from its devices and resources.
+section is built here, apart from its devices and resources. So is the `root` section, which can make a read-only root
+file system (`read_only`).
 """
 
 from __future__ import annotations

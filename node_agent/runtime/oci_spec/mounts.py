@@ -1,4 +1,5 @@
-"""Builds the `mounts` section of a container's OCI configuration."""
+"""Builds the `mounts` section of a container's OCI configuration. It also handles mount propagation, and mounts the
+binary of the init process for `init: true`."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Builds the `process` section of a container's OCI configuration: command, environment, user, capabilities
-and limits.
+"""Builds the `process` section of a container's OCI configuration: command, environment, working directory, user,
+additional groups (`group_add`), capabilities and ulimits.
 """
 
 from __future__ import annotations

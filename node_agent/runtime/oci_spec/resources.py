@@ -1,4 +1,5 @@
-"""Builds the `resources` section of a container's OCI configuration: CPU, memory, process and disk limits."""
+"""Builds the `resources` section of a container's OCI configuration: CPU limits, CPU shares, CPU pinning (`cpuset`),
+memory limits, the PIDs limit and disk I/O limits."""
 
 from __future__ import annotations
 
