@@ -107,10 +107,11 @@ d run --rm --mount type=bind,src="$PWD/app",dst=/in,readonly busybox sh -c 'ls /
 d run --rm --mount type=bind,src=/nosuch/folder,dst=/in busybox true
 d run --rm --init busybox sh -c 'ps -o pid,comm | grep -c init'
 d create --name job -v "$PWD:/work" busybox sh -c 'echo result > /tmp/result; echo said; echo warned >&2'
-d start -a job
+# Sorted, because no engine keeps the order between a container's stdout and its stderr.
+d start -a job | sort
 d cp job:/tmp/result . && cat result
-d logs job 2>/dev/null
-d logs -t job 2>/dev/null | sed 's/^[0-9]*-[0-9T:.Z-]* /TIME /'
+d logs job | sort
+d logs -t job | sed 's/^[0-9]*-[0-9T:.Z-]* /TIME /' | sort
 d inspect job --format '{{.State.Status}} {{.State.ExitCode}}'
 d export -o job.tar job && tar -tf job.tar | grep result
 d import -c 'CMD ["cat", "/tmp/result"]' job.tar ofjob:1

@@ -128,7 +128,7 @@ def settings():
     report("no hurry", inspect(create(StopTimeout=-1))["Config"]["StopTimeout"])
     report("local logs", output("echo kept", host={"LogConfig": {"Type": "local"}}))
     own = {"MaskedPaths": ["/bin/yes"], "ReadonlyPaths": ["/www"]}
-    script = "touch /www/f; cut -d' ' -f2 /proc/mounts | grep -c '^/proc/.'"
+    script = "touch /www/f 2>&1; cut -d' ' -f2 /proc/mounts | grep -c '^/proc/.'"
     report("paths", output(script, host={"ReadonlyPaths": ["/www"], "MaskedPaths": ["/root"]}))
     report(
         "paths shown", of(inspect(create(host=own))["HostConfig"], "MaskedPaths ReadonlyPaths SecurityOpt")
