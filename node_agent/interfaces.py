@@ -198,6 +198,10 @@ class RuntimePort(Protocol):
         """Pause or unpause all processes of a running container. SIGKILL also kills paused processes."""
         ...
 
+    async def freeze(self, task_id: str, frozen: bool) -> None:
+        """Pause a container briefly, or end that pause. New execs and health checks wait meanwhile."""
+        ...
+
     async def limit(self, task: Task) -> None:
         """Apply the resource limits of the task's spec to its running container. Raises Invalid."""
         ...

@@ -251,6 +251,16 @@ class Worker:
         """Pause or unpause a task's container. Raises NotFound if the task is not running on this node."""
         await self.started(task_id).pause(paused)
 
+    async def freeze(self, task_id: str, frozen: bool) -> None:
+        """Pause a task's container for a volume snapshot, or end that pause; see `Supervisor.freeze`.
+
+        Raises NotFound if the task is not running on this node.
+        """
+        if frozen:
+            await self.started(task_id).freeze()
+        elif task_id in self._supervisors:  # its container may have been killed during the freeze
+            await self._supervisors[task_id].unfreeze()
+
     async def thaw(self, task_id: str) -> None:
         """Unpause a task that a previous agent paused for a volume snapshot.
 

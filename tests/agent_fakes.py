@@ -122,6 +122,9 @@ class FakeRuntime:
         self._need(task_id)
         self._machine.journal.append(f"{'pause' if paused else 'resume'} {task_id}")
 
+    async def freeze(self, task_id: str, frozen: bool) -> None:
+        await self.pause(task_id, frozen)
+
     async def wait(self, task_id: str) -> Exit:
         container = self._need(task_id)
         await container.waiters.wait()

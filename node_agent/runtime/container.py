@@ -16,6 +16,7 @@ from pathlib import Path
 from node_agent.interfaces import Exit
 from node_agent.runtime import cgroups, conmon, kernel_log
 from node_agent.runtime.cgroups import CgroupLayout
+from node_agent.runtime.exec_gate import ExecGate
 from node_agent.runtime.execs import kill_session
 from node_agent.runtime.oci_spec.context import Json
 from node_agent.runtime.processes import alive, exits_within, open_process, read_pid, read_text, start_time
@@ -84,6 +85,8 @@ class Container:
         """pidfd of conmon, or None after it has exited."""
         self.attached = asyncio.Event()
         """Set when a client has attached to the container's streams."""
+        self.exec_gate = ExecGate()
+        self.ended.add_done_callback(lambda _: self.exec_gate.open())
 
     @cached_property
     def process(self) -> Json:

@@ -17,8 +17,8 @@ import logging
 import os
 import shutil
 import socket
-from collections.abc import AsyncIterator, Generator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -249,6 +249,18 @@ class Conmon:
             verb = "paused" if paused else "resumed"
             raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_error_message(output)}")
 
+    async def freeze(self, task_id: str, frozen: bool) -> None:
+        """Pause a container briefly, or end that pause. New execs and health checks wait meanwhile."""
+        gate, stays_closed = self._require_running(task_id).exec_gate, False
+        try:
+            if frozen:
+                await gate.close()
+            await self.pause(task_id, frozen)
+            stays_closed = frozen
+        finally:
+            if not stays_closed:
+                gate.open()
+
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
         container = self._require_running(task.id)
@@ -433,7 +445,7 @@ class Conmon:
     async def _events(
         self, container: Container, process: Json, request: ExecRequest, stdin: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
-        with self._command(container, process) as command:
+        async with self._command(container, process) as command:
             running = Exec(
                 command, terminal=request.tty, stdin=request.stdin, rows=request.rows, cols=request.cols
             )
@@ -504,26 +516,29 @@ class Conmon:
         """
         container = self._require_running(task_id)
         process = self._exec_process(container, ExecRequest(argv=tuple(argv)))
-        with self._command(container, process) as command:
+        async with self._command(container, process) as command:
             running = Exec(command, terminal=False, stdin=False)
             code, output = await running.output(MAX_PROBE_OUTPUT, timeout)
         return code, output.decode(errors="replace")
 
-    @contextmanager
-    def _command(self, container: Container, process: Json) -> Generator[Command]:
+    @asynccontextmanager
+    async def _command(self, container: Container, process: Json) -> AsyncGenerator[Command]:
         self._serial += 1
         document = container.bundle / f"exec-{self._serial}.json"
         pidfile = container.bundle / f"exec-{self._serial}.pid"
-        write(document, json.dumps(process))
         argv = [container.record.runtime, f"--root={self._runtimes.root}", "exec", "--process", str(document)]
         if container.record.known_to_runc:
             # Errors still reach the client, as plain text.
             argv.insert(1, "--log=/dev/null")
         argv += ["--pid-file", str(pidfile), container.task_id]
-        try:
-            yield Command(argv, self._runtimes.environment, pidfile, container.processes)
-        finally:
-            document.unlink(missing_ok=True)
+        async with container.exec_gate.admit(pidfile):
+            if container.ended.done():
+                raise NotFound(f"the container of task {container.task_id} is not running")
+            write(document, json.dumps(process))
+            try:
+                yield Command(argv, self._runtimes.environment, pidfile, container.processes)
+            finally:
+                document.unlink(missing_ok=True)
 
     def _exec_process(self, container: Container, request: ExecRequest) -> Json:
         return exec_process.build(container.process, request, container.pid, self._host.capabilities)

@@ -114,6 +114,9 @@ class Supervisor:
         """Set while the container is not paused."""
         if not status.paused:
             self._unpaused.set()
+        self._pause_lock = asyncio.Lock()
+        """Held while the container is being paused or unpaused, and throughout a freeze."""
+        self._frozen = False
         self.health = ContainerHealth(context.runtime, context.clock, task.id)
         self._current_step: asyncio.Future[None] | None = None
         """The current step, if a stop request may cancel it."""
@@ -377,10 +380,11 @@ class Supervisor:
     async def pause(self, paused: bool) -> None:
         """Pause or unpause the container. Health checks are suspended while it is paused, and a stop unpauses it first.
 
-        Raises Conflict if it is already in the requested state."""
-        if self.status.paused == paused:
-            raise Conflict(f"container {self.task.name} is {'already' if paused else 'not'} paused")
-        await unbroken(self._pause(paused))
+        Waits for the end of a freeze. Raises Conflict if the container is already in the requested state."""
+        async with self._pause_lock:
+            if self.status.paused == paused:
+                raise Conflict(f"container {self.task.name} is {'already' if paused else 'not'} paused")
+            await unbroken(self._pause(paused))
 
     async def _pause(self, paused: bool) -> None:
         if paused:
@@ -393,6 +397,35 @@ class Supervisor:
         finally:
             if not self.status.paused:
                 self._unpaused.set()
+
+    async def freeze(self) -> None:
+        """Pause the container for a volume snapshot, until `unfreeze` or a stop. Unlike `pause`, this does not show in
+        the task's status, and makes commands wait instead of fail.
+
+        Raises Conflict if a user has paused the container."""
+        await self._pause_lock.acquire()
+        try:
+            if self.status.paused:
+                raise Conflict(f"container {self.task.name} is already paused")
+            await unbroken(self._freeze())
+        finally:
+            if not self._frozen:
+                self._pause_lock.release()
+
+    async def _freeze(self) -> None:
+        await self._runtime.freeze(self.id, True)
+        self._frozen = True
+
+    async def unfreeze(self) -> None:
+        """End the container's freeze, if there is one."""
+        if not self._frozen:
+            return
+        self._frozen = False
+        self._announce_run()
+        try:
+            await unbroken(self._runtime.freeze(self.id, False))
+        finally:
+            self._pause_lock.release()
 
     async def thaw(self) -> None:
         """Unpause the container, even if its status does not record it as paused."""
@@ -418,6 +451,7 @@ class Supervisor:
             self._launch = replace(self._launch, task=replace(self._launch.task, spec=spec))
 
     async def _thaw(self) -> None:
+        await attempt("unfreeze the container", self.id, self.unfreeze())
         if self.status.paused:
             await attempt("unpause the container", self.id, self.pause(False))
 

@@ -35,7 +35,7 @@ class Worker(Protocol):
 
     run_watchers: set[Callable[[str], None]]
 
-    async def pause(self, task_id: str, paused: bool) -> None: ...
+    async def freeze(self, task_id: str, frozen: bool) -> None: ...
 
     async def thaw(self, task_id: str) -> None: ...
 
@@ -133,7 +133,7 @@ class VolumeFreezer:
             frozen.append(task)
             mark.write_text(json.dumps(frozen))
             try:
-                await self._worker.pause(task, True)
+                await self._worker.freeze(task, True)
             except (Conflict, NotFound):  # a user has paused it, or it is not running
                 frozen.remove(task)
             return task in frozen
@@ -162,6 +162,8 @@ class VolumeFreezer:
             mark.unlink(missing_ok=True)
 
     async def _unpause(self, tasks: Sequence[str]) -> None:
-        for task in tasks:
-            with suppress(Conflict, NotFound):
-                await self._worker.pause(task, False)
+        """Unpause all the tasks, even if that fails for one of them."""
+        async with AsyncExitStack() as stack:
+            for task in reversed(tasks):
+                stack.enter_context(suppress(NotFound))
+                stack.push_async_callback(self._worker.freeze, task, False)

@@ -42,6 +42,37 @@ def shell(script: str, **fields: object) -> ExecRequest:
     return ExecRequest(argv=("/bin/sh", "-c", script), **fields)  # type: ignore[arg-type]
 
 
+@pytest.mark.parametrize("head_start", [0.0, 0.002, 0.005, 0.01, 0.02])
+async def test_commands_wait_for_the_end_of_a_freeze(runtime: Conmon, make: Make, head_start: float) -> None:
+    """The commands begin shortly before the freeze, and during it."""
+    task_id = await run(runtime, make())
+
+    async def commands() -> list[object]:
+        probe = runtime.probe(task_id, ["/bin/echo", "healthy"], DEADLINE)
+        return await asyncio.gather(execute(runtime, task_id, shell("echo ran")), probe)
+
+    before = asyncio.create_task(commands())
+    await asyncio.sleep(head_start)
+    await runtime.freeze(task_id, True)
+    during = asyncio.create_task(commands())
+    done, _ = await asyncio.wait([during], timeout=0.2)
+    await runtime.freeze(task_id, False)
+    assert not done
+    assert await before == await during == [(0, b"ran\n", b""), (0, "healthy\n")]
+
+
+async def test_a_waiting_command_fails_when_the_frozen_container_is_deleted(
+    runtime: Conmon, make: Make
+) -> None:
+    task_id = await run(runtime, make())
+    await runtime.freeze(task_id, True)
+    waiting = asyncio.create_task(execute(runtime, task_id, shell("true")))
+    await asyncio.sleep(0.01)
+    await runtime.delete(task_id)
+    with pytest.raises(NotFound, match="is not running"):
+        await waiting
+
+
 async def test_streams_and_code(runtime: Conmon, make: Make) -> None:
     task_id = await run(runtime, make())
     assert await execute(runtime, task_id, shell("echo out; echo err >&2; exit 3")) == (3, b"out\n", b"err\n")

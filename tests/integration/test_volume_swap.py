@@ -14,7 +14,7 @@ from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Task
 from pyswarm.specs import Hook
 
@@ -147,10 +147,10 @@ class Worker:
         self.calls: list[str] = []
         self.run_watchers = set()
 
-    async def pause(self, task_id: str, paused: bool) -> None:
+    async def freeze(self, task_id: str, frozen: bool) -> None:
         if task_id == "gone":
             raise NotFound(task_id)
-        self.calls.append(f"{'freeze' if paused else 'let go'} {task_id}")
+        self.calls.append(f"{'freeze' if frozen else 'let go'} {task_id}")
 
     async def thaw(self, task_id: str) -> None:
         self.calls.append(f"thaw {task_id}")
@@ -189,11 +189,25 @@ async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) ->
     assert not list((tmp_path / "still").iterdir())
 
 
+async def test_a_container_that_cannot_resume_keeps_no_other_frozen(tmp_path: Path) -> None:
+    class Failing(Worker):
+        async def freeze(self, task_id: str, frozen: bool) -> None:
+            if (task_id, frozen) == ("a", False):
+                raise Unavailable("task a cannot be resumed")
+            await super().freeze(task_id, frozen)
+
+    worker = Failing()
+    with pytest.raises(Unavailable, match="cannot be resumed"):
+        async with VolumeFreezer(tmp_path, lambda name: ["a", "b"], worker).hold({"data": FreezeHooks()}):
+            pass
+    assert worker.calls == ["freeze a", "freeze b", "let go b"]
+
+
 async def test_frozen_containers_resume_when_the_copy_is_cancelled(tmp_path: Path) -> None:
     class Interrupted(Worker):
-        async def pause(self, task_id: str, paused: bool) -> None:
-            await super().pause(task_id, paused)
-            if paused:
+        async def freeze(self, task_id: str, frozen: bool) -> None:
+            await super().freeze(task_id, frozen)
+            if frozen:
                 raise asyncio.CancelledError
 
     worker = Interrupted()

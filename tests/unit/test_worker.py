@@ -856,6 +856,19 @@ async def test_a_paused_container_is_not_probed_and_is_resumed_before_it_is_stop
         assert journal.index("resume t1") < journal.index("kill t1 SIGTERM")
 
 
+async def test_a_freeze_is_not_reported_and_a_users_pause_waits_for_it(bench: Bench, tmp_path: Path) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task()))
+        await bench.reaches("t1", S.RUNNING)
+        async with VolumeFreezer(tmp_path, lambda name: ["t1"], worker).hold({"data": FreezeHooks()}):
+            pausing = asyncio.create_task(worker.pause("t1", True))
+            await asyncio.sleep(0.01)
+            assert not bench.last("t1").paused and not pausing.done()
+        await pausing
+        assert bench.last("t1").paused
+        assert bench.machine.journal[-3:] == ["pause t1", "resume t1", "pause t1"]
+
+
 @pytest.mark.parametrize("change", ["stop", "unpause", "start and stop another"])
 async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
     bench: Bench, tmp_path: Path, change: str
@@ -869,6 +882,8 @@ async def test_a_snapshot_fails_if_a_container_of_its_volume_runs_meanwhile(
             await worker.apply(delta(task("unrelated")))
             await bench.reaches("unrelated", S.RUNNING)
 
+        if change == "unpause":
+            await worker.pause("t1", True)
         with pytest.raises(Conflict, match="during the snapshot"):
             async with freezer.hold({"data": FreezeHooks()}):
                 if change == "unpause":

@@ -1,0 +1,50 @@
+"""Delays execs and health checks while their container is frozen for a volume snapshot.
+
+The OCI runtime refuses to start a command in a paused container. A freeze is short and nobody asked for it, so commands
+wait for its end instead of failing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from pyswarm.concurrency import within
+
+START_TIMEOUT = 5.0
+"""Seconds that a freeze waits for commands that the runtime is already starting."""
+_POLL_INTERVAL = 0.01
+
+
+class ExecGate:
+    """Admits new commands into one container, except between `close` and `open`."""
+
+    def __init__(self) -> None:
+        self._open = asyncio.Event()
+        self._open.set()
+        self._pidfiles: set[Path] = set()
+        """The pid files of the admitted commands. The runtime writes a command's file once it has started."""
+
+    @asynccontextmanager
+    async def admit(self, pidfile: Path) -> AsyncGenerator[None]:
+        """Wait until the gate is open. The block starts and runs the command."""
+        while not self._open.is_set():
+            await self._open.wait()
+        self._pidfiles.add(pidfile)
+        try:
+            yield
+        finally:
+            self._pidfiles.remove(pidfile)
+
+    async def close(self) -> None:
+        """Admit no more commands, and wait until the admitted ones have started."""
+        self._open.clear()
+        await within(START_TIMEOUT, self._all_started())
+
+    def open(self) -> None:
+        self._open.set()
+
+    async def _all_started(self) -> None:
+        while not all(pidfile.exists() for pidfile in self._pidfiles):  # noqa: ASYNC110
+            await asyncio.sleep(_POLL_INTERVAL)
