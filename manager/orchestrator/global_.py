@@ -1,4 +1,5 @@
-"""Global services (like a DaemonSet): one task on every node that is ready, active and meets the constraints."""
+"""Global services (global mode, like a DaemonSet): one task on every node that is ready, active and meets the
+constraints."""
 
 from __future__ import annotations
 

@@ -337,7 +337,7 @@ def _duplicate_socket(process: int, descriptor: int) -> socket.socket:
     found = _libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
     if found < 0:
         code = ctypes.get_errno()
-        raise OSError(code, f"pidfd_getfd: {os.strerror(code)}")
+        raise OSError(code, f"cannot access another process's socket (pidfd_getfd): {os.strerror(code)}")
     return socket.socket(fileno=found)
 
 

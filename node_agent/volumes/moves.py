@@ -95,7 +95,7 @@ class VolumeMoves:
             try:
                 self._settle_journal(journal)
             except (OSError, ValueError, PyswarmError) as error:
-                log.warning("cannot finish the interrupted replica update recorded in %s: %s", journal, error)
+                log.warning("cannot finish an interrupted update of volume replicas (%s): %s", journal, error)
         partial_copies = (
             each for each in self._root.glob("*/arriving") if not (each.parent / RECEIVED).exists()
         )
