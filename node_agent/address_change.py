@@ -58,10 +58,11 @@ def source_address_towards(managers: Iterable[str]) -> str:
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
-    """Return the address settings that must change because the machine no longer has the node's data path
-    address. The result is empty if nothing must change.
+    """Return the node settings that must change if the machine has lost the node's data path address (the IP address
+    used for overlay traffic), mapped to their new values.
 
-    May block for a while if the address is gone.
+    The result is empty if the machine still has that address, or has no usable new one. In the latter case, the call
+    may block for a while.
     """
     if is_local_address(config.data_path_addr):
         return {}
@@ -78,8 +79,11 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
 
 
 def _usable_by_manager(config: NodeConfig, address: str) -> bool:
-    """Return whether another manager is reachable from `address`. If there is no other manager, return whether
-    `address` is this machine's only address."""
+    """Return whether the manager on this node may switch to the new IP `address`.
+
+    It may if it can reach another manager from `address`. If it is the only manager, it may if `address` is this
+    machine's only address.
+    """
     others = [manager for manager in config.managers if manager != config.api_address]
     return (
         any(_is_reachable(manager, address) for manager in others)

@@ -49,8 +49,11 @@ class Fence:
         stop: Callable[[str, float], None],
         kill_command: Callable[[Task], list[str]],
     ) -> None:
-        """Create the fence. `directory` holds the watchdog's files, and survives an agent restart but not a
-        reboot. `stop` stops a task, killing it after the given number of seconds.
+        """Set up fencing for this node.
+
+        `directory` holds the files of the watchdog process, which kills fenced containers if the agent cannot stop
+        them. The directory survives an agent restart but not a reboot. `stop` stops a task, killing it after the
+        given number of seconds.
         """
         self._directory = directory
         self._tasks = tasks
@@ -82,8 +85,11 @@ class Fence:
                     await self._changed.wait()
 
     def check(self) -> None:
-        """Stop the tasks that may soon fail over to another node, and give the watchdog the list of all tasks that
-        mount a volume with `failover` set.
+        """Stop the tasks that may soon fail over to another node, because this node has lost contact with the
+        managers.
+
+        Also give the watchdog process the list of all tasks that mount a volume with `failover` set, so that it can
+        kill them if the agent fails to stop them.
         """
         volumes = [volume for volume in self._volumes() if volume.spec.failover is not None]
         tasks = self._tasks() if volumes else {}

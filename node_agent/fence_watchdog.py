@@ -44,7 +44,8 @@ def uptime() -> float:
 
 
 def watch(directory: Path) -> None:
-    """Kill each listed container once the managers have been unreachable for longer than its limit.
+    """Watch the containers that are listed in `fenced.json` in `directory`, each with a time limit. Kill a container
+    once the managers have been unreachable for longer than that container's limit.
 
     Returns when no listed container is left.
     """

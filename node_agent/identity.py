@@ -145,11 +145,12 @@ class Identity:
         return self._clock.now() >= pki.renewal_time(identity, self._jitter)
 
     def _address_changed(self, config: NodeConfig, cert: bytes) -> bool:
-        """Return whether this manager's certificate must be renewed because it lacks the node's new address.
+        """Return whether this manager's certificate must be renewed because it lacks the node's new address. Without
+        renewal, the other managers' etcd would reject connections from that address.
 
-        The other managers' etcd would reject connections from that address. Renewal is requested only after
-        the managers have recorded the address, and only once per address, because an external CA may choose
-        the certificate's names itself.
+        Returns True only after the managers have recorded the new address. Renewal is requested only once per
+        address: an external CA may choose the certificate's names itself, so a renewed certificate may still lack the
+        address.
         """
         address = config.advertise_addr
         known = self._node is not None and self._node.status.addr == address
@@ -225,9 +226,9 @@ async def reconnect_on_trust_change(session: Session, config: Callable[[], NodeC
     """Reconnect to the managers whenever this node's certificate or trusted root CAs differ from those that it last
     reported.
 
-    Reconnecting reports the current ones, and a root CA rotation waits for that report. Each check compares with
-    the reported values instead of the previous check's, because the values may have changed and changed back
-    between two checks.
+    The node reports both when it connects, and a root CA rotation waits for that report. The periodic check compares
+    the current values with the reported ones. Comparing with the previous check's values would not be enough, because
+    the values may have changed and changed back between two checks.
     """
     while True:
         await asyncio.sleep(in_step(TRUST_REPORT_PERIOD))

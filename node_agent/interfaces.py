@@ -246,11 +246,11 @@ class RuntimePort(Protocol):
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
         """Attach to the streams of the container's main process, waiting for the container to be created if
-        necessary. The last event is `exit`.
+        necessary.
 
-        Closing the iterator leaves the process running. If `stdin` is True and the container's stdin was opened for
-        a single client (Docker's `StdinOnce`), it also closes that stdin. Raises NotFound if the container does not
-        appear in time.
+        The last event is `exit`. Closing the iterator leaves the process running. But it closes the process's stdin
+        if `stdin` is True and the container's stdin was opened for a single client (Docker's `StdinOnce`). Raises
+        NotFound if the container does not appear in time.
         """
         ...
 
@@ -297,8 +297,12 @@ class StoragePort(Protocol):
         configs: Mapping[str, Config],
         volumes: Mapping[str, Volume],
     ) -> tuple[Path, Sequence[BindMount]]:
-        """Mount the writable layer, create volumes (copying the image's content into new ones), and write secrets and
-        configs to tmpfs. Returns the root and the mounts in order. Raises Invalid, naming the mount at fault."""
+        """Prepare a task's file systems: mount its writable layer on top of `lower` (the image's root directory),
+        create its volumes (copying the image's content into new ones), and write its secrets and configs to tmpfs.
+
+        Returns the path of the container's root file system, and the container's bind mounts in order. Raises
+        Invalid, naming the mount at fault.
+        """
         ...
 
     def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
@@ -312,10 +316,10 @@ class StoragePort(Protocol):
         ...
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
-        """Unmount and remove what `prepare` created.
+        """Unmount and remove the file systems that `prepare` created for the task.
 
-        The task's log is kept until `forget` is called. So is the writable layer, if `keep_layer` is true or the
-        layer belongs to a standalone container.
+        The task's log is kept until `forget` is called. The container's writable layer is kept until then too, if
+        `keep_layer` is true or the layer belongs to a standalone container.
         """
         ...
 
@@ -359,9 +363,12 @@ class NetworkPort(Protocol):
         ...
 
     async def attach(self, task: Task) -> Sequence[BindMount]:
-        """Create the task's network namespace at Paths.netns(task.id), with loopback, one veth per network, addresses,
-        routes, VIPs and DNS. Returns the mounts for hosts, hostname and resolv.conf. The networks' tables must have
-        been passed to `apply` first."""
+        """Create the task's network namespace at Paths.netns(task.id), with loopback, one veth per network,
+        addresses, routes, VIPs and DNS. Returns the bind mounts for hosts, hostname and resolv.conf.
+
+        The table of each of the task's networks (its tasks, VIPs and DNS names, as sent by the managers) must have
+        been passed to `apply` first.
+        """
         ...
 
     async def reconnect(self, task: Task) -> None:
@@ -384,8 +391,8 @@ class NetworkPort(Protocol):
         ...
 
     async def repair(self) -> Sequence[str]:
-        """Correct any differences between the kernel's network state and the applied tables, and return a
-        description of each fix for the log.
+        """Correct any drift of the kernel's network state from the networks and published ports that were last passed
+        to `apply`. Returns a description of each fix, for the log.
         """
         ...
 

@@ -450,10 +450,11 @@ class Agent:
             self._runtime.close()
 
     async def _sweep_trash(self) -> None:
-        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep it
+        """Periodically delete old data from the trash (where removed volumes are kept for a while), to keep the trash
         within its limits.
 
-        This runs more often than image garbage collection, so that space is freed from the trash first.
+        This runs more often than image garbage collection, so that on a filling disk the trash is cleared before
+        images are deleted.
         """
         while True:
             await asyncio.sleep(in_step(TRASH_PERIOD))

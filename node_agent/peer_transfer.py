@@ -48,8 +48,10 @@ sender can be early because the manager instructs both nodes at the same time.
 MAX_CONNECTIONS = 16
 """Maximum number of concurrent connections."""
 ANY_NODE = "*"
-"""A wildcard for `ExpectedTransfer.node` that accepts the transfer from any node of the cluster. With this
-wildcard, `ExpectedTransfer.number` must be kept secret.
+"""A wildcard for `ExpectedTransfer.node` that accepts the transfer from any node of the cluster.
+
+With this wildcard, the sender is identified only by knowing the transfer's `number`, so that value must be kept
+secret.
 """
 _BLOCK = 256 * 1024
 _PIPE = 1 << 20

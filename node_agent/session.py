@@ -201,8 +201,11 @@ class Session:
         self._ending: asyncio.Event | None = None
         """Set this event to end the session that is open or being opened."""
         self.clock_offset = 0.0
-        """The smallest difference between this machine's clock and the manager's that the last heartbeat proves, in
-        seconds. It is positive if this machine's clock is ahead, and negative if it is behind.
+        """The seconds by which this machine's clock is ahead of the manager's (negative if it is behind), measured at
+        the last heartbeat.
+
+        The heartbeat's round-trip time makes the measurement uncertain, so this is the possible value that is closest
+        to zero.
         """
         self.reported: NodeDescription | None = None
         """The node description last reported in the current session."""

@@ -61,9 +61,10 @@ class Worker:
         managers: ManagerLink | None = None,
         proxy: ProxyPort | None = None,
     ) -> None:
-        """Create the worker. `report` is called on each change of a task's status and must not block.
+        """Create the worker. `report` is called on each change of a task's status, and must not block.
 
-        `statuses` returns all statuses for a new session.
+        It receives only changes. When a new session with a manager starts, call the method `statuses` to get the
+        status of every task.
         """
         self._paths = paths
         self._runtime = runtime
@@ -99,18 +100,19 @@ class Worker:
         whether a replacement task could start before the old task is stopped.
         """
         self._leftovers: set[str] = set()
-        """Ids of the tasks that already had a container or network namespace when the agent started. Such a
-        task may have been started by a previous agent even if it has no record.
+        """Ids of the tasks that already had a container or network namespace when this agent started. A previous
+        agent may have started such a task even if it saved no record of it.
         """
         self._images_in_use: tuple[str, ...] | None = None
-        """The images that were in use when unused images were last unmounted. None before the first time,
-        when a previous agent's images may still be mounted.
+        """The images that tasks were using the last time that the worker unmounted all other images.
+
+        None until the worker has done that once, because unused images of a previous agent may still be mounted.
         """
         self._shutting_down = False
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
-        """Wakes its waiters each time the containers' networks have been updated: the event is set and then
-        replaced with a new one.
+        """Wakes the callers of `connected` each time the networks of standalone containers have been updated. To wake
+        them, the event is set and then replaced with a new one.
         """
         self._task_removed = asyncio.Event()
         """Wakes its waiters whenever a task has been removed completely: the event is set and then replaced with a
@@ -185,10 +187,12 @@ class Worker:
         }
 
     async def apply(self, assignments: Assignments) -> bool:
-        """Apply a complete set of assignments or a delta, and return whether the network tables were applied.
+        """Apply the assignments (tasks and network data) that the managers sent, which are either a complete set or a
+        delta. Returns whether the network data was applied.
 
-        Returns once the supervisors are notified; they continue in the background. Calls must be made one at a time, in
-        stream order."""
+        The call returns once each task's supervisor has been notified; the supervisors start and stop containers in
+        the background. Calls must be made one at a time, in the order in which the assignments arrived.
+        """
         for task_id in assignments.released:
             if (supervisor := self._supervisors.get(task_id)) is not None:
                 supervisor.released.set()

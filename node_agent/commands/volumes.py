@@ -33,8 +33,10 @@ class VolumeCommands:
         removal: Callable[[Collection[str]], Awaitable[None]],
         tasks: Callable[[], Mapping[str, Task]],
     ) -> None:
-        """Create the handlers. `removal` waits until removed tasks are cleaned up, and `tasks` returns the
-        node's tasks (see `Worker`).
+        """Create the handlers of the volume commands.
+
+        `removal` waits until the given removed tasks or standalone containers have been cleaned up. `tasks` returns
+        the node's tasks by id. The `Worker` provides both functions.
         """
         self._tasks = tasks
         self._storage = storage

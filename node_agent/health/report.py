@@ -20,16 +20,18 @@ UNHEALTHY_PERIOD = 60.0
 problems. A full check starts a dozen programs.
 """
 CHEAP_CHECKS = ("disk", "memory", "certificate")
-"""The health checks that are cheap to run. Only these checks can keep new tasks off the node: the problems that
-other checks find are reported as warnings, because a node that already runs containers cannot have their severe
-forms.
+"""The health checks that are cheap to run. Only a problem found by one of these can keep new tasks off the node.
+
+Problems found by the other checks are always reported as mere warnings: if such a problem were severe, the node could
+not be running containers in the first place.
 """
 
 
 class HealthMonitor:
     """Keeps the list of this node's current health problems.
 
-    Nameservers and ports are tested only after `pyswarm doctor` has found a problem with them.
+    The periodic health check normally skips the tests of nameservers and of connections to the managers' ports. It
+    includes such a test only after `pyswarm doctor` has found a problem of that kind, and until the problem is gone.
     """
 
     def __init__(self, config: Callable[[], NodeConfig], clock: Clock) -> None:

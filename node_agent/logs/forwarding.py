@@ -98,11 +98,11 @@ class Forwarder:
 
 
 def _read(mark: Path) -> tuple[Mark, Mark]:
-    """Read the saved forwarding position as two log records: the last one that was sent, and the one after which
-    reading resumes.
+    """Read from the file `mark` how far the log has been forwarded. Returns the positions of two log records: the
+    last one that was sent, and the one after which reading must resume.
 
-    Reading resumes before the last sent record if one stream (stdout or stderr) had an unfinished, unsent line
-    while lines of the other stream were sent.
+    The two usually match. The second is earlier if one stream (stdout or stderr) had an unfinished, unsent line while
+    later lines of the other stream were sent.
     """
     try:
         numbers = [int(word) for word in mark.read_text().split()]

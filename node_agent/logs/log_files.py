@@ -323,8 +323,12 @@ class Logs:
             self._unsubscribe(subscriptions)
 
     def _subscribe(self, task_id: str, wake: inotify.Changed) -> list[inotify.Subscription]:
-        """Watch the log's directory and the exit files. Returns [] if the directory does not exist yet or no inotify
-        instance is available; the caller then polls."""
+        """Subscribe `wake` to inotify events for the directory of the task's log, and for the directory in which a
+        file appears when a container exits.
+
+        Returns the subscriptions. Returns [] if the log's directory does not exist yet or no inotify instance is
+        available; the caller then polls.
+        """
         try:
             if self._inotify is None:
                 self._inotify = inotify.Inotify()
@@ -389,11 +393,11 @@ class _LineFilter:
     """Filters log lines by stream and time."""
 
     def __init__(self, wanted: LogSelection, written: float) -> None:
-        """Create the filter. `written` is the log file's modification time.
+        """Create a filter for the log lines that `wanted` selects. `written` is the log file's modification time.
 
-        Normally the filter stops at the first line that is newer than `wanted.until`. But if the file was last
-        modified at or before `until`, such a line shows that the clock was set back, so the filter keeps looking
-        for matching lines.
+        Normally the filter stops at the first line whose timestamp is after `wanted.until`. But if the file was last
+        modified at or before `wanted.until`, such a line shows that the clock was set back. Later lines may then
+        match again, so the filter keeps reading.
         """
         self._in_order = written > wanted.until
         self._streams = wanted.streams

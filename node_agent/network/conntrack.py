@@ -81,8 +81,10 @@ class Conntrack:
         ]
 
     def behind(self, inner: Connection) -> Connection | None:
-        """Return this namespace's entry for a connection that was forwarded into another namespace, where it
-        is tracked as `inner`.
+        """Look up a connection that this network namespace forwarded (DNAT) into another namespace.
+
+        `inner` is the connection's conntrack entry in that other namespace. Returns its entry in this namespace, or
+        None.
         """
         ports = attr(1, bytes([inner.protocol]))
         ports += attr(2, struct.pack("!H", inner.destination_port)) + attr(

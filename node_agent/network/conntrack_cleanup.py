@@ -84,8 +84,12 @@ class StaleConnections:
             self._gone -= now.reachable
 
     def flush(self, fabric: TrackedConnections, host: TrackedConnections) -> None:
-        """Delete all recorded stale connections. This scans the kernel's whole table (9 ms for 262,144 buckets), so
-        callers batch several changes."""
+        """Delete the conntrack entries that `note` has recorded as stale, in the overlay namespace (`fabric`) and on
+        the host.
+
+        This scans the kernel's whole conntrack table (9 ms for 262,144 buckets), so callers flush once for several
+        network changes.
+        """
         targets, self._targets = self._targets, {}
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
@@ -116,7 +120,8 @@ def _answered_by(table: Conntrack, family: int, addresses: Collection[str]) -> l
 def _reset(connection: Connection, fabric: TrackedConnections, host: TrackedConnections) -> None:
     """Reset a TCP connection whose server is gone.
 
-    An external client gets the reset from the host's namespace, from the address that it connected to.
+    If the client is outside the overlay networks, the reset is sent from the host's network namespace, and its source
+    is the address that the client originally connected to.
     """
     outer = host.table.behind(connection)
     item, memory = (outer, host) if outer is not None else (connection, fabric)
@@ -138,8 +143,10 @@ def _changed_targets(old: Plans, new: Plans) -> dict[tuple[str, int], frozenset[
 
 
 def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Connection) -> bool:
-    """Return whether the connection's destination is in `targets`, but its backend is not among the valid backends
-    listed there.
+    """Return whether the connection is still forwarded to a backend that is no longer valid.
+
+    `targets` maps a destination, as (address, port or 0 for any port), to its valid backends. A connection to any
+    other destination is not stale.
     """
     for key in ((connection.destination, connection.destination_port), (connection.destination, 0)):
         if key in targets:

@@ -183,10 +183,11 @@ def reverse_address(name: str) -> str | None:
 
 
 def answer(query: Query, zones: Sequence[Zone], rotation: int, limit: int, stack: str = "") -> bytes | None:
-    """Answer a DNS query from the zones of a task's networks. `stack` is the task's stack. Returns None if
-    the name is in none of the zones and must be forwarded.
+    """Answer a task's DNS query from `zones`, the DNS zones of the task's networks. Returns None if the name is in
+    none of the zones, so that the query must be forwarded.
 
-    `rotation` rotates the addresses, to spread the load of clients that always use the first one.
+    `stack` is the stack that the task belongs to. The addresses in the answer are rotated by `rotation` positions, to
+    spread the load of clients that always use the first address. `limit` is the maximum size of the response.
     """
     addresses = lookup(zones, query.name, stack)
     if addresses is not None:
@@ -230,9 +231,10 @@ class Client:
     upstream: tuple[str, ...] = ()
     """The upstream servers for external names. If it is empty, queries for external names get SERVFAIL."""
     netns: Path | None = None
-    """The task's network namespace. The DNS servers in the task's spec are queried from there, so that those
-    servers can be containers on the task's networks. Loopback servers and the host's servers are queried from the
-    host's namespace.
+    """The task's network namespace, from which queries are forwarded to the custom DNS servers in the task's spec.
+    This lets containers on the task's networks act as its DNS servers.
+
+    Servers with a loopback address, and the host's own name servers, are queried from the host's namespace instead.
     """
     udp: socket.socket | None = None
     tcp: socket.socket | None = None

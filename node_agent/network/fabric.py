@@ -117,14 +117,18 @@ class Fabric:
         self._lock = threading.Lock()
         self._stale = StaleConnections()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
-        """The kernel's listings of pyswarm's nftables tables in the overlay namespace and on the host. None unless
-        the listings are known to match the rules that were last written.
+        """How the kernel listed pyswarm's nftables tables (in the overlay namespace and on the host) when they were
+        last known to be correct. `repair` compares the current listings with these to detect drift.
+
+        None if no such listings have been taken since the rules were last changed.
         """
         self._state: Plans | None = None
         """The plans that were last applied to the kernel; None until the first `change`."""
         self._in_sync = False
-        """Whether the kernel is known to match `_state`. It is false after an agent restart or a partly failed
-        change, which makes the next change read the kernel's state first.
+        """Whether the kernel is known to match `_state`, the network plans that were last applied.
+
+        The flag is false after an agent restart or a partly failed `change`. The next `change` then reads the
+        kernel's actual state first.
         """
         self._handles: _NamespaceHandles | None = None
         self._out: HostSide | None = None
@@ -207,7 +211,8 @@ class Fabric:
     def refresh_mtu(self) -> bool:
         """Read the MTU of the machine's network interface again, and return whether it changed.
 
-        If so, `self.node` has the new MTU, and the plans for the next `change` must be computed with it.
+        If it did, `self.node` has the new MTU, and the caller must recompute its network plans from `self.node`
+        before it calls `change` again.
         """
         with self._lock:
             before, self.node = self.node, self._host.refresh_mtu()
@@ -217,10 +222,10 @@ class Fabric:
             return True
 
     def set_task_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> None:
-        """Set the MTU of both ends of running tasks' veth pairs.
+        """Set the MTU on both ends of each veth pair that connects a running task to the overlay namespace.
 
-        `mtus` is keyed by the name of the end in the overlay namespace, and `tasks` are the tasks' network
-        namespaces.
+        `mtus` maps the name of a pair's end in the overlay namespace to the new MTU. `tasks` are the paths of the
+        tasks' network namespaces, which hold the other ends.
         """
         route = self._open_handles.route
         outdated = (link for link in route.links() if mtus.get(link.name, link.mtu) != link.mtu)
@@ -254,10 +259,14 @@ class Fabric:
     def change(
         self, networks: Mapping[str, NetworkPlan], ports: PortPlan, veths: Mapping[str, int]
     ) -> Mapping[str, str]:
-        """Apply these complete plans to the kernel, changing only what differs. `veths` maps the tasks' veth ends to
-        their bridge's index, and is used when the kernel's state has to be read.
+        """Make the kernel match the desired state of all of this node's networks and published ports, changing only
+        what differs.
 
-        Returns the networks that could not be created or changed, with the reason. The next change retries them."""
+        `veths` maps the name of each task's veth interface to the index of the bridge that it belongs on. It is
+        needed only when the kernel's state is unknown, as after an agent restart.
+
+        Returns the networks that could not be created or changed, each with the reason. The next call retries them.
+        """
         with self._lock:
             before, exact = self._state or Plans(), self._in_sync
             self._in_sync, self._listing = False, None
@@ -550,8 +559,11 @@ class Fabric:
         new: Mapping[int, Interface],
         links: Sequence[Interface],
     ) -> None:
-        """Change the networks of a running task: remove its interfaces at the positions `gone`, and add the
-        `new` ones. `links` are all its interfaces afterwards, and determine its default routes.
+        """Change the networks of a running task, whose network namespace is at `path`.
+
+        Interfaces are identified by their position (0 for eth0). Those at the positions in `gone` are removed, and
+        those in `new` are added. `links` lists all interfaces that the task has after the change; they determine its
+        default routes.
         """
         old = [
             veth_name(task_id, position) for position in (*gone, *new)

@@ -44,9 +44,9 @@ def links_only(plan: NetworkPlan) -> NetworkPlan:
 
 
 def rule_changes(old: Plans, new: Plans) -> str:
-    """Return the nftables commands that turn the rules of `old` into those of `new`.
+    """Return the nftables commands that turn the rules of the plans `old` into those of the plans `new`.
 
-    Networks are compared one by one, because they share no chains or elements.
+    Each network's rules can be compared separately, because no two networks share an nftables chain or set element.
     """
     parts: list[str] = []
     for before, after in changed_networks(old, new):

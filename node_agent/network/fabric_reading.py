@@ -20,8 +20,10 @@ class Actual:
     mtus: Mapping[int, int]
 
     def plan(self, wanted: NetworkPlan) -> NetworkPlan:
-        """Return the network plan `wanted`, reduced to the addresses and entries that actually exist in the
-        kernel. Routes are not read, so they are always set again.
+        """Return a copy of the network plan `wanted` that describes the network's actual state: the addresses,
+        neighbour entries and forwarding entries that exist in the kernel.
+
+        Routes are not read from the kernel. The copy therefore lists none, so that the caller sets all of them again.
         """
         present = {mark for mark, table in self.marks if mark == table}
         entries = {(ip, mac) for index, ip, mac in self.neighbours if index == wanted.index}

@@ -19,8 +19,10 @@ _CHAINS = (
     ("ip6 filter", "FORWARD", "policy drop"),
     ("inet firewalld", "filter_FORWARD", "reject"),
 )
-"""The nftables chains of iptables (as Docker and ufw set them up) and firewalld that may block forwarded
-packets. Each comes with the text that its listing contains if it does block them.
+"""The nftables chains of other firewalls that may block forwarded packets: those of iptables (as Docker and ufw set
+them up) and of firewalld.
+
+Each entry is (table, chain, text). The chain blocks forwarded packets if its `nft list` output contains the text.
 """
 _FIREWALLD = "inet firewalld"
 _ZONE = "trusted"
@@ -57,10 +59,10 @@ def leave(rules: nft.Nft, link: str) -> None:
 
 
 def _in_zone(rules: nft.Nft, link: str) -> bool:
-    """Return whether the link is in a firewalld zone.
+    """Return whether the network interface `link` has been added to a firewalld zone.
 
-    Zones are used because, since version 2.2, firewalld locks its nftables table against other programs
-    (`NftablesTableOwner`), so changes must go through `firewall-cmd`.
+    Since version 2.2, firewalld locks its nftables table against other programs (`NftablesTableOwner`). pyswarm then
+    cannot insert an accept rule, and adds its interface to the `trusted` zone with `firewall-cmd` instead.
     """
     return any(f'"{link}"' in line for line in rules.listing(_FIREWALLD))
 

@@ -69,8 +69,11 @@ def lan_kinds() -> Sequence[str]:
 
 
 class Forwarding:
-    """Enables IP forwarding for one address family, which published ports and outbound connections need, without
-    exposing anything else."""
+    """Enables the host's IP forwarding for IPv4 or IPv6, which published ports and outbound connections need.
+
+    If forwarding was off before, this class also records the pairs of host interfaces between which it must stay
+    blocked, so that the host does not become a router between its own networks.
+    """
 
     def __init__(self, directory: Path, *, v6: bool = False, sysctls: Path = SYSCTLS) -> None:
         """Create the switch. `directory` stores the host's previous forwarding settings."""
@@ -112,9 +115,11 @@ class Forwarding:
 
     @property
     def blocked_pairs(self) -> Sequence[str]:
-        """The pairs of host interfaces, in nftables syntax, between which forwarding stays blocked: all that
-        existed when pyswarm enabled forwarding. Interfaces added later (by other container engines, virtual
-        machines or VPNs) need forwarding, so they are not blocked.
+        """The pairs of host interfaces, in nftables syntax, between which forwarding stays blocked although pyswarm
+        has enabled IP forwarding.
+
+        The pairs cover the interfaces that existed when pyswarm enabled it. Interfaces added later (by other
+        container engines, virtual machines or VPNs) need forwarding, so they are not blocked.
         """
         with contextlib.suppress(FileNotFoundError):
             return self._closed.read_text().splitlines()

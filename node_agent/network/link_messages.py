@@ -90,8 +90,11 @@ def link_move(name: str, netns: int) -> Message:
 
 
 def enslave(index: int, master: int, *, suppress: bool = False) -> Sequence[Message]:
-    """Attach a link to a bridge and set it up. With `suppress`, the bridge answers ARP for addresses behind the link,
-    and neither learns from it nor floods unknown destinations to it."""
+    """Return the netlink messages that attach the link `index` to the bridge `master` and bring the link up.
+
+    With `suppress`, the bridge itself answers ARP requests for addresses behind the link. It also learns no MAC
+    addresses from the link, and does not flood frames for unknown destinations to it.
+    """
     messages = [
         _new_link(attr(10, u32(master)), up=True, description=f"enslave {index}", index=index, create=False)
     ]

@@ -134,8 +134,11 @@ class NetworkManager:
     # --------------------------------------------------------------------------------------- life cycle
 
     async def start(self) -> None:
-        """Reopen a previous agent's overlay namespace, or create it. Running tasks are unaffected until the first
-        `apply`, which updates everything and removes what belongs to no task."""
+        """Reopen the network namespace in which a previous agent kept the overlay networks, or create that namespace.
+
+        Running tasks are unaffected until the first call of `apply`, which brings the kernel up to date and removes
+        the leftovers of tasks that no longer exist.
+        """
         await asyncio.to_thread(self._open)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         if self._repair_interval and self._repairing is None:
@@ -211,10 +214,15 @@ class NetworkManager:
     async def apply(
         self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
     ) -> None:
-        """Apply these complete tables to the kernel and the resolvers, changing only what differs.
+        """Update the kernel and the tasks' DNS resolvers to match the managers' network data, changing only what
+        differs.
 
-        The first call after `start` also resumes serving the tasks that a previous agent attached, and removes the
-        namespaces of tasks that are not in `tasks`."""
+        The arguments are the complete state, not a delta: the table (tasks, VIPs and DNS names) of each network, the
+        routing mesh's ports, and this node's tasks.
+
+        The first call after `start` also resumes DNS for the tasks that a previous agent attached, and removes the
+        network namespaces of tasks that are not in `tasks`.
+        """
         async with self._changing:
             self._tasks = tasks
             self._apply_tables(networks, tuple(ingress))
@@ -240,9 +248,11 @@ class NetworkManager:
             self._apply_table(network_id, table)
 
     def _apply_table(self, network_id: str, table: NetworkTable) -> None:
-        """Compute the plan for one network from its table.
+        """Compute one network's desired kernel state and DNS zone from `table`, the managers' list of its tasks, VIPs
+        and DNS names.
 
-        A failure affects only that network's tasks, and `attach` reports it to them.
+        A failure is recorded instead of raised, so that other networks are not affected. `attach` raises it later for
+        each task that needs this network.
         """
         try:
             gone = overlay.gone_addresses(self._tables.get(network_id), table, self._gone.get(network_id, ()))
@@ -283,8 +293,11 @@ class NetworkManager:
         return bool(unused)
 
     async def _plan_ports(self) -> published_ports.PortPlan:
-        """Plan the ingress ports and this node's host-mode ports. An ingress port that another program uses on this
-        node is skipped, because the rules would take over its connections."""
+        """Plan the nftables rules for the ingress (routing mesh) ports and this node's host-mode ports.
+
+        An ingress port that another program uses on this node is skipped, because the rules would divert that
+        program's connections.
+        """
         tasks = self._tasks.values()
         own = [
             (id, task.address, task.ports) for id, task in sorted(self._attached.tasks.items()) if task.ports
@@ -334,10 +347,11 @@ class NetworkManager:
         return block_manager_ports(ports, inputs.managers)
 
     async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
-        """Let this node's HTTP proxy reach exactly these task endpoints on the ingress network.
+        """Let this node's HTTP proxy reach these task endpoints (address and port on the ingress network), and no
+        others.
 
-        Returns for each endpoint the local address to connect to, which stays the same for as long as the
-        endpoint is requested.
+        Returns, for each endpoint, the local address and port that the proxy must connect to. These stay the same for
+        as long as later calls still include the endpoint.
         """
         async with self._changing:
             if endpoints or self._proxy_ports.ports:
@@ -535,8 +549,11 @@ class NetworkManager:
         return mounts
 
     async def _networks_ready(self, task: Task) -> None:
-        """Wait until a change in progress has created the task's networks. Raises Unavailable with the reason if one
-        cannot be created."""
+        """Wait until the task's networks exist on this node, if a network update that is in progress is still
+        creating them.
+
+        Raises Unavailable with the reason if one of the networks cannot be created.
+        """
         missing = [a.network_id for a in task.networks if a.network_id not in self._ready]
         if missing:
             async with self._changing:

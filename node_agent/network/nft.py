@@ -245,8 +245,11 @@ table ip6 {table} {{
 
 
 def _between(transit: str) -> str:
-    """Return the host's nftables forward chain, which keeps the host's own networks isolated from each other
-    although pyswarm has enabled forwarding.
+    """Return the forward chain of the host's nftables table.
+
+    pyswarm enables IP forwarding, which would make the host a router between its own networks. This chain prevents
+    that. It also lets only DNAT connections, such as those to published ports, into the overlay namespace through the
+    interface `transit`.
     """
     return f"""  chain between {{
     type filter hook forward priority 0; policy accept;

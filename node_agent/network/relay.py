@@ -44,8 +44,11 @@ Port = tuple[str, int]
 
 
 class Relay:
-    """The IPv6 listeners by port, and their connections. The agent proxies a few connections itself; under load a
-    helper process takes over, so that DNS responses are not delayed."""
+    """Listens on IPv6 on published ports, and proxies the connections to IPv4.
+
+    While there are few connections, the agent proxies them itself. Under load a helper process takes over, so that
+    proxying does not delay the DNS server, which also runs in the agent.
+    """
 
     def __init__(self) -> None:
         self._proxy: TcpProxy | None = None

@@ -48,8 +48,11 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Keys:
-    """This node's WireGuard keys: the newest one, and the previous one, which stays in use until the managers have
-    distributed its successor. They are on the tmpfs, so a reboot generates new ones."""
+    """This node's WireGuard private keys: the newest one and the previous one.
+
+    The previous key stays in use until the managers have distributed the newest public key to the other nodes. The
+    keys are stored on a tmpfs, so new ones are generated after a reboot.
+    """
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -167,8 +170,11 @@ class Tunnel:
         self._port = port
 
     def offered_key(self, renew_before: float = 0.0) -> str:
-        """Return the public key to report to the managers, renewing it if it is older than that Unix time. "" if
-        WireGuard is not installed."""
+        """Return this node's WireGuard public key, to be reported to the managers, or "" if WireGuard is not
+        installed.
+
+        A new key is generated first if the current one was created before the Unix time `renew_before`.
+        """
         if missing_program():
             return ""
         self.keys.renew(renew_before)

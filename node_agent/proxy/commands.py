@@ -24,10 +24,12 @@ class Command(NamedTuple):
 
 
 def commands(old: Layout, new: Layout) -> list[Command]:
-    """Return the runtime API commands that change a running HAProxy from the layout `old` to `new`.
+    """Return the runtime API commands that change a running HAProxy from the layout (backends, routes and
+    certificates) `old` to `new`.
 
     New certificates and servers are added before the routes change, and old ones are removed afterwards, so that no
-    request fails in between. The backends of `new` must come from `layout.refitted`.
+    request fails in between. The commands cannot add backends, so `new` must reuse those of `old`, as
+    `layout.refitted` arranges.
     """
     slots = [each for pair in zip(old.backends, new.backends, strict=True) for each in _changed_slots(*pair)]
     old_maps, new_maps = old.maps(), new.maps()

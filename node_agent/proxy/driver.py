@@ -52,10 +52,11 @@ class Driver:
         return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
     def apply(self, table: ProxyTable, reachable: Mapping[Endpoint, Endpoint]) -> None:
-        """Make HAProxy serve the routing table. A failure is not raised, but included in the proxy's status report.
+        """Make HAProxy serve the routes and certificates in `table`. A failure is not raised, but included in the
+        proxy's status report.
 
-        `reachable` maps each task's endpoint to the address and port that the proxy connects to. A task's entry
-        must not change while the task is in the table.
+        `reachable` maps each task's endpoint to the local address and port through which the proxy reaches it. That
+        mapping must stay the same from call to call for as long as the task is in `table`.
         """
         self._unusable, self._failure = [], None
         sites = self._plan_sites(table.services, reachable)
@@ -78,11 +79,12 @@ class Driver:
     def _plan_sites(
         self, services: Iterable[ProxyService], reachable: Mapping[Endpoint, Endpoint]
     ) -> list[Site]:
-        """Return one `Site` (a route with its options and tasks) for each route of the services. Only changed
-        services are recomputed.
+        """Return one `Site` (a route with its options and tasks) for each route of the services. The sites of
+        services that are unchanged since the previous call are reused.
 
-        Rolled-back services come last, so that a route restored by a rollback cannot take its host name and path
-        back from another service that has claimed them since.
+        If two sites have the same host name and path, the earlier one is served. Rolled-back services therefore come
+        last: a route that a rollback restored must not displace the route of another service that has claimed the
+        same host name and path in the meantime.
         """
         known, self._sites = self._sites, {}
         for service in sorted(services, key=lambda each: each.rolled_back):
@@ -108,8 +110,9 @@ class Driver:
         return dict(filter(None, self._certificates.values()))
 
     def _lacks_free_port(self) -> bool:
-        """Record which of the proxy's ports other programs use. Return whether the HTTP or HTTPS port is free
-        although HAProxy should be listening on it.
+        """Return whether HAProxy is not listening on its HTTP or HTTPS port although no other program uses that port.
+
+        Also records, for the status report, which of the proxy's ports other programs use.
         """
         held = self._haproxy.held_ports()
         self._held = {port: self._held.get(port) or _port_held_reason(port) for port in sorted(held)}

@@ -39,7 +39,8 @@ def _dockerfile(context: Path, name: str) -> str:
 
 
 def local(images: Images, names: Iterable[str]) -> dict[str, str]:
-    """Look up these image names in the node's image store, and return the ids of the images found, by full name.
+    """Look up these image names in the node's image store, and return the ids of the images found, by full name. The
+    caller copies these images into a build sandbox.
 
     Images that were pulled from Docker Hub are left out, so that the sandbox pulls them itself. If they were copied
     in, the sandbox would treat them as locally built and ignore `pull: true`.

@@ -1,7 +1,8 @@
 """Runs one build inside the sandbox, using the agent's build code and the sandbox's own image store.
 
-The request and the registry settings are read from standard input. The build's output goes to standard
-output, and an error to standard error. The context is an archive in `WORK`, and the image is saved in `STORE`.
+The build request and the registry settings are read from standard input. The build's output goes to standard output,
+and an error to standard error. The build context is read from an archive in the sandbox's work directory (`WORK`),
+and the built image is saved as an archive in the directory of the sandbox's image store (`STORE`).
 """
 
 from __future__ import annotations

@@ -92,8 +92,11 @@ class SandboxedBuilds:
         return {"id": image.removeprefix("sha256:")}
 
     async def _copy_bases(self, request: BuildInSandbox, directory: Path) -> dict[str, str]:
-        """Write an archive of the node's base images that the build needs and the sandbox does not have yet, which
-        the sandbox then loads. Returns the ids, by name, of all the node's images that the build needs.
+        """Export base images from the node's image store into an archive, which the build sandbox loads later. The
+        archive has only the images that the build needs and the sandbox does not have yet.
+
+        Returns the ids, by name, of all of the node's images that the build needs, including those that the sandbox
+        already has.
         """
         work, known = directory / "work", bases.copied(directory / _COPIED)
         needed = bases.local(

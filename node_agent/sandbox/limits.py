@@ -31,8 +31,10 @@ class Limits:
     """Including threads."""
     seconds: float = 3600.0
     disk_reserve: int = 1024**3
-    """The build is stopped when fewer than this many bytes are free on the disk. The value is above the free space
-    that a node needs to accept new tasks.
+    """A build is stopped when fewer than this many bytes are free on the disk.
+
+    The value is higher than the free space at which a node stops accepting new tasks, so that the build is stopped
+    first.
     """
 
 
@@ -79,8 +81,11 @@ class BuildCgroups:
         )
 
     def _create_directories(self, build_id: str, limits: Limits) -> Sequence[str]:
-        """Create the cgroup, and return its directories. A controller that the kernel lacks sets no limit, as for
-        containers; `pyswarm doctor` reports that."""
+        """Create the build's cgroup with these limits, and return its directories.
+
+        If the kernel lacks a cgroup controller, that controller's limit is skipped, as it is for containers. `pyswarm
+        doctor` reports missing controllers.
+        """
         path, unified = self._path(build_id), self.layout.version == "v2"
         directories = {
             name: Path(self.layout.directory(path, name)) for name in _CONTROLLERS if self.layout.has(name)

@@ -51,10 +51,12 @@ def copy_image(source: Path, target: Path) -> None:
 
 
 def _marked(file: IO[bytes]) -> IO[bytes]:
-    """Return the image's configuration with a marker entry appended to its history.
+    """Return the configuration of an image that was built in the sandbox, with a marker entry appended to its
+    history.
 
-    buildah uses any image in the store as build cache if its history matches the build steps. Without the marker,
-    an administrator's build of the same steps would reuse the untrusted result of the sandbox.
+    buildah reuses any image in the node's store as build cache if the image's history matches the build steps. The
+    marker prevents that match. Without it, an administrator's build of the same steps would reuse the untrusted
+    image.
     """
     given = json.loads(file.read(_MAX_CONFIG_SIZE))
     config = {key: value for key, value in given.items() if key.casefold() != "history"}  # Go ignores case

@@ -127,10 +127,10 @@ def perform(directory: Path) -> None:
 
 
 def _pack_previous(installed: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
-    """Pack the current installation for a rollback, and return the package files.
+    """Pack the installed version of pyswarm so that the upgrade can be rolled back, and return the package files.
 
-    Returns an empty list if a Debian package is to replace another kind of installation: the package is installed
-    next to the current installation, which stays intact.
+    Returns an empty list if the new version (`packages`) is a Debian package and the installed one is not. No copy is
+    needed then, because the Debian package is installed next to the current installation and leaves it intact.
     """
     if installed.kind != "deb" and packages[0].endswith(".deb"):
         return []

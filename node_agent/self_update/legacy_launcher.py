@@ -41,8 +41,11 @@ class Agent:
 
 
 def agent_of(process: int) -> Agent:
-    """Return the agent that started this process's container. The container's conmon is an ancestor of the process, and
-    its arguments name directories of the agent."""
+    """Return the pyswarm agent that started the container in which `process` runs.
+
+    The container's monitor (conmon) is an ancestor of the process. The agent is identified by its directories, which
+    appear in conmon's command-line arguments.
+    """
     while process > 1:
         process = int(Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[1])
         if found := _agent_of_monitor(process):

@@ -54,11 +54,11 @@ def installed() -> Installed:
 
 
 def origin() -> Mapping[str, Any]:
-    """Return the source from which pip originally installed pyswarm (PyPA's direct_url.json), or {} for a package
-    index.
+    """Return the source from which pip originally installed pyswarm (PyPA's direct_url.json), or {} if it came from a
+    package index.
 
-    An upgrade installs from an uploaded file, which would replace this record, so the installer preserves it with
-    `keep_origin`.
+    `pyswarm upgrade` installs from an uploaded file, so pip would record that file as the source. The installer
+    therefore preserves the original source with `keep_origin`.
     """
     found = metadata.distribution("pyswarm")
     return json.loads(found.read_text(_ORIGIN) or found.read_text("direct_url.json") or "{}")

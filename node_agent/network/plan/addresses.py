@@ -48,18 +48,20 @@ class Node:
 
     @property
     def proxy_source(self) -> str:
-        """The source address of the HTTP proxy's connections to tasks on other nodes.
+        """The source address (SNAT) of connections from this node's HTTP proxy to tasks on other nodes. It is derived
+        from the node's IP address.
 
-        The address of the host's link to the overlay namespace cannot be used: it is the same on every node,
-        so two proxies' connections to one task could be mistaken for each other.
+        The proxy's original source address, that of the veth pair between the host and the overlay namespace, is the
+        same on every node. If it were kept, connections from two nodes' proxies to one task could be mistaken for
+        each other.
         """
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 
     def bound_address(self, index: int) -> str:
-        """Return the `index`-th extra address on the link from the host to the overlay namespace.
+        """Return the `index`-th extra address on the veth pair between the host and the overlay namespace.
 
-        Ports can be published on one specific host IP, as in `127.0.0.1:8080:80`. Each such host IP gets one extra
-        address, to which the host forwards its ports.
+        A port can be published on one specific host IP, as in `127.0.0.1:8080:80`. Each such host IP is given its own
+        extra address, and the host forwards (DNAT) the ports published on that IP to that address.
         """
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 

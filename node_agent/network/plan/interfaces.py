@@ -37,8 +37,10 @@ class Interface:
     gateways: tuple[str, ...] = ()
     """The gateways of the default routes through this interface, for both families. () if it has no default route."""
     source_gateways: tuple[tuple[str, str], ...] = ()
-    """Pairs of (the interface's address, its gateway). Packets from such an address leave through this
-    interface, so that replies reach external clients.
+    """Source-based routes, as pairs of (an address of this interface, the gateway to use).
+
+    Packets with that source address leave through this interface regardless of the default route, so that replies
+    reach the external clients of published ports.
     """
     lan: Lan | None = None
     """Set for a macvlan or ipvlan interface, which has no bridge in the overlay namespace."""
@@ -160,10 +162,11 @@ def attachment_spec(task: Task, network_id: str) -> NetworkAttachmentSpec:
 def default_route(
     task: Task, tables: Mapping[str, NetworkTable], *, v4: bool = True, published: bool = False
 ) -> int | None:
-    """Return the index of the task's network attachment that gets the default route for IPv4 or IPv6.
+    """Return the index in `task.networks` of the network that gets the task's default route, for IPv4 if `v4` is true
+    and otherwise for IPv6. Returns None if no network qualifies.
 
-    If `published` is true, return instead the attachment on which connections to published ports arrive. It is
-    chosen in the same way, except that macvlan and ipvlan networks are skipped.
+    If `published` is true, macvlan and ipvlan networks are left out of the choice. The result is then the network on
+    which connections to the task's published ports arrive.
     """
     ranked: list[tuple[bool, int, int, int]] = []
     for position, attachment in enumerate(task.networks):

@@ -34,8 +34,8 @@ class Peer:
     """Another node on the ingress network, and the route for replies to connections that entered through it."""
 
     mark: int
-    """The connection mark for traffic from this peer. It is also the number of the routing table that sends the
-    replies back to the peer.
+    """The conntrack mark that is set on connections that arrive from this peer node. It is also the number of the
+    routing table that sends their replies back to that node.
     """
     gateway: str
     """A placeholder address for the node in the routing table."""
@@ -132,8 +132,10 @@ _MAX_GONE = 64
 def gone_addresses(
     previous: NetworkTable | None, table: NetworkTable, gone: Iterable[str] = ()
 ) -> tuple[str, ...]:
-    """Return the addresses of a network's recently removed tasks: those already in `gone`, plus those that
-    the previous table had and `table` lacks.
+    """Return the addresses of the tasks that were recently removed from a network.
+
+    `previous` and `table` are the managers' previous and current lists of the network's tasks, and `gone` is this
+    function's previous result. The result has the addresses from `gone` and `previous` that are not in `table`.
     """
     now = {member.address for member in by_address(table.members)}
     left = [member.address for member in by_address(previous.members)] if previous is not None else []
@@ -143,10 +145,11 @@ def gone_addresses(
 def plan_network(
     table: NetworkTable, node: Node, ingress: Sequence[IngressPort] = (), gone: Iterable[str] = ()
 ) -> NetworkPlan:
-    """Plan a network's bridge, VXLAN device and rules on this node.
+    """Plan a network's bridge, VXLAN device and nftables rules on this node, from `table`, the managers' description
+    of the network and its tasks.
 
-    `ingress` is used only for the ingress network. Connections to addresses in `gone` are refused, like those
-    to tasks on nodes that are down.
+    `ingress` lists the routing mesh's ports, and matters only for the ingress network. `gone` are the addresses of
+    recently removed tasks. Connections to them are refused, like connections to tasks on nodes that are down.
     """
     network = table.network
     if (lan := lan_of(network.spec.driver)) is not None:
@@ -259,9 +262,12 @@ def _services(
     *,
     v4: bool,
 ) -> Ruleset:
-    """Return the part of a network's nftables rules that has the same form for IPv4 and IPv6, for the family that
-    `v4` selects: load balancing for the VIPs, the local tasks' addresses, and the addresses to which connections
-    are refused. A VIP without a healthy task gets no rule, so its connections are refused too.
+    """Return those nftables rules of a network that have the same form for IPv4 and IPv6. `v4` selects the address
+    family.
+
+    They consist of the load balancing from each VIP to its `targets`, the set of this node's task addresses, and the
+    set of `refused` addresses, to which connections are rejected. A VIP without a healthy task gets no load balancing
+    rule, so connections to it are rejected too.
     """
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}

@@ -21,10 +21,11 @@ _FIRST, _COUNT = 1024, 65536 - 1024
 
 
 def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[Endpoint, int]:
-    """Return the port through which the HTTP proxy reaches each `wanted` task endpoint, in the order of assignment.
+    """Assign to each `wanted` task endpoint a local port through which the HTTP proxy reaches it. The result is
+    ordered from the oldest assignment to the newest.
 
-    Endpoints in `known` keep their ports. New ports are counted up from the most recently assigned one, so that a
-    port is not reused while the kernel may still track its old connections.
+    `known` is the previous result, and its endpoints keep their ports. New ports are counted up from the most
+    recently assigned one, so that a port is not reused while the kernel may still track its old connections.
     """
     if len(wanted) > _COUNT:
         raise Unavailable(f"the proxy can reach {_COUNT} task ports, and the domains have {len(wanted)}")
@@ -43,12 +44,13 @@ def with_proxy_ports(
     answers: Mapping[str, str],
     reachable: Collection[str],
 ) -> PortPlan:
-    """Return the plan with added DNAT rules that forward each of the HTTP proxy's private `ports` to its task.
-    `answers` is the result of `answer_addresses`.
+    """Return `plan` with added DNAT rules that let the HTTP proxy reach tasks.
 
-    Only tasks whose address is in `reachable` get a rule; the ports of the other tasks refuse packets. This resets
-    the proxy's connections to a task whose node has died. If they were still forwarded to that node, they would
-    hang until they time out.
+    `ports` maps each task endpoint to the local port that the proxy connects to. `answers` maps a task's ingress
+    address to another address of the task to forward to instead (see `answer_addresses`).
+
+    Only tasks whose address is in `reachable` get a rule, and packets for other tasks are refused. This resets the
+    proxy's connections to a task whose node has died, which would otherwise hang until they time out.
     """
     if not ports:
         return plan

@@ -55,11 +55,11 @@ class PortPlan:
 
 
 def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> dict[str, str]:
-    """Map each local task's address on the ingress network to the address to which its published ports are
-    forwarded instead: the task's address on the network that has its default route.
+    """Return the addresses to which the routing mesh forwards published ports for this node's tasks.
 
-    A UDP server that is bound to all addresses sends its replies from that address. If the requests were forwarded
-    to any other address of the task, the replies would come from an unexpected address.
+    The result maps a task's address on the ingress network to its address on the network that has its default route.
+    The latter address is used because a UDP server that is bound to all addresses sends its replies from it. If
+    requests were forwarded to any other address of the task, the replies would come from an unexpected address.
     """
     ingress = {key for key, table in tables.items() if table.network.spec.ingress}
     found: dict[str, str] = {}
@@ -104,8 +104,8 @@ class Server:
 def servers6(
     tasks: Iterable[Task], tables: Mapping[str, NetworkTable], host_mode: Mapping[str, str]
 ) -> list[Server]:
-    """Return the addresses and ports at which local tasks could serve IPv6 clients of their published ports
-    directly.
+    """Return the addresses and ports at which this node's tasks could serve IPv6 clients of their published ports
+    directly, without being proxied over IPv4.
 
     Only tasks with an IPv6 route back to external clients are included. `host_mode` maps a task's id to the address
     to which its host-mode ports are forwarded.
@@ -138,13 +138,15 @@ def plan_ports(
     outgoing: Iterable[str] = (),
     open6: Iterable[Server] = (),
 ) -> PortPlan:
-    """Plan the nftables rules for all published ports: the `ingress` ports and the host-mode ports in `published`.
+    """Plan the nftables rules for all published ports: the routing mesh's ports in `ingress`, and the host-mode ports
+    in `published`.
 
-    `answers` and `outgoing` are the results of `answer_addresses` and `outgoing_addresses`. `open6` are those
-    results of `servers6` that actually listen on IPv6.
+    `answers` maps a task's ingress address to another address of the task to forward to instead (see
+    `answer_addresses`). `outgoing` are the ingress addresses of the tasks that may open outbound connections. `open6`
+    are the local task ports that listen on IPv6 (see `servers6`).
 
-    If two entries publish the same port, the first one gets it, and ingress ports come before host-mode ports. The
-    allocator and `publish` normally reject such conflicts earlier.
+    If two entries publish the same port, the first one gets it, and ingress ports come before host-mode ports. Such
+    conflicts are normally rejected earlier, by the managers' port allocator or by `NetworkManager.publish`.
     """
     wanted: dict[tuple[str, str, int], tuple[tuple[str, ...], int]] = {}
     for entry in sorted(ingress, key=lambda entry: (entry.service_id, entry.port.target_port)):
@@ -244,8 +246,10 @@ def _forwarding(groups: _Groups) -> tuple[dict[str, tuple[str, ...]], dict[str, 
 
 
 def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
-    """Return the TCP and UDP ports that are published on all of the node's addresses, each with its destination as seen
-    from the host."""
+    """Return the TCP and UDP ports that are published on all of the node's addresses, as opposed to one host IP.
+
+    Each (protocol, port) maps to the address and port in the overlay namespace to which the host forwards it.
+    """
     found: dict[tuple[str, int], tuple[str, int]] = {}
     for key, frontend in ports.host.elements.get("ports", {}).items():
         (protocol, number), (address, port) = key.split(" . "), frontend.split(" . ")
