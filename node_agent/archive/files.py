@@ -160,8 +160,10 @@ def _owner(paths: RootPaths, name: str) -> Sequence[str]:
 
 
 def _stat_directly(root: Path, path: str) -> Any:
-    """Stat a path in a container without starting the helper process, which is possible when nothing must be
-    mounted first. This saves time, because every `docker cp` starts with a stat.
+    """Stat a path in a container from this process, without starting the `archive_helper` subprocess.
+
+    This works only if the container's mounts do not have to be set up first. It saves time, because every `docker cp`
+    starts with a stat.
     """
     try:
         return archive_helper.describe(path, partial(open_in_root, root))

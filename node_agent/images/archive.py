@@ -47,8 +47,12 @@ class Archives:
         self._origins = library.origins
 
     async def save(self, references: Sequence[str], target: Path) -> None:
-        """Write images into one Docker archive, with the digests that services are pinned to. An image that is
-        referenced by its id has no name in the archive."""
+        """Write images into one archive, like `docker save`.
+
+        The archive also gets each image's original manifests and digests, so that a service that is pinned to one of
+        those digests still finds the image after `docker load`. An image that is referenced by its id has no name in
+        the archive.
+        """
         known: dict[str, Any] = {}
         with self._buildah.scratch("save") as work:
             written: list[Path] = []

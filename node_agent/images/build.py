@@ -14,8 +14,8 @@ from pyswarm.images.references import parse
 _CAPABILITIES = ("CAP_AUDIT_WRITE", "CAP_MKNOD", "CAP_NET_RAW")
 """The capabilities that Docker gives to a build step and buildah does not."""
 _RESOLVER = ("--dns=127.0.0.11", "--dns-option=ndots:0")
-"""The flags that make build steps use the embedded DNS server, when they run in an existing network namespace
-(`ns:PATH`).
+"""The buildah flags that point build steps at pyswarm's embedded DNS server (127.0.0.11, as in Docker). They are used
+when the build's network is `ns:PATH`, which means an existing network namespace.
 """
 _HIGHEST_ULIMIT = 1_048_576
 LIMITS = (
@@ -64,8 +64,10 @@ def _isolation(request: BuildImage) -> Sequence[str]:
 
 
 def _host(entry: str) -> str:
-    """Convert `name=address` or `name:address` for buildah. Steps are on the node's network, so `host-gateway` is the
-    loopback address."""
+    """Convert a build's `extra_hosts` entry (`name=address` or `name:address`) to buildah's `name:address` form.
+
+    The special address `host-gateway` becomes 127.0.0.1, because build steps use the host's network by default.
+    """
     name, _, address = re.split("([=:])", entry, maxsplit=1) if re.search("[=:]", entry) else (entry, "", "")
     if not name or not address:
         raise Invalid(f"build.extra_hosts: {entry!r} is not name=address")

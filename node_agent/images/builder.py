@@ -331,8 +331,8 @@ def _ignore_file(request: BuildImage | None, work: Path) -> Path:
 def _remove_ignored(context: Path, dockerfile_name: str) -> None:
     """Delete the files that `.dockerignore` excludes from the build context.
 
-    buildah's own handling is not enough: it overlooks `!` exceptions that contain wildcards, and includes excluded
-    files in mounts of the context.
+    buildah's own support for `.dockerignore` is not enough: it overlooks `!` exceptions that contain wildcards, and it
+    leaves excluded files visible to a `RUN --mount` of the build context.
     """
     ignore_file = ignore_file_of(context, dockerfile_name)
     if ignore_file is None:
@@ -356,8 +356,11 @@ def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
 
 
 def _copy_layer(request: Commit, target: Path) -> None:
-    """Copy a container's changes. Source and target are upper directories over the same image, so whiteouts are copied
-    like any other file."""
+    """Copy the writable layer of the container that is being committed (`docker commit`) into the directory `target`.
+
+    Both are overlayfs upper directories on top of the same image, so whiteouts (the markers of deleted files) can be
+    copied like any other file.
+    """
     done = subprocess.run(
         ["cp", "-a", f"{request.upper}/.", target], capture_output=True, text=True, check=False
     )

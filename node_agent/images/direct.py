@@ -1,7 +1,9 @@
-"""Transfer images straight from node to node, over the mutual TLS connections that volumes use.
+"""Transfer images directly from node to node, over the same mutual TLS connections as volume transfers.
 
-The receiver listens, and gives the manager a random token. The manager passes it to the node that it chooses as the
-source, which connects and presents the token. If that node cannot connect, it sends through the manager instead."""
+The receiving node listens for a connection and gives the manager a random token. The manager chooses a node to send the
+image, and passes the token to it. The sending node connects to the receiving node and presents the token. If it cannot
+connect, it sends the image through the manager instead.
+"""
 
 from __future__ import annotations
 

@@ -41,9 +41,12 @@ class Lookups:
         return (await self.pin(reference, auth)).digest
 
     async def pin(self, reference: str, auth: str = "") -> Pin:
-        """Return the digest of a reference: the registry's, or else that of this node's image with that name.
+        """Resolve an image reference to a digest by asking the image's registry. If that fails, or if the image was
+        built in the cluster, use the digest of this node's image with that name.
 
-        If neither has it, raises NotFound, PermissionDenied or Unavailable with the registry's reason."""
+        If the registry lookup fails and this node has no such image, raises the registry's error: NotFound,
+        PermissionDenied or Unavailable.
+        """
         wanted = parse(reference)
         if wanted.digest:
             return Pin(wanted.digest)
@@ -103,8 +106,11 @@ class Lookups:
         return manifest, await asyncio.to_thread(registry.platforms, there, manifest)
 
     def built_here(self, reference: str) -> tuple[str, float] | None:
-        """Return the digest of an image that was built in the cluster, and the time at which it got this name. Returns
-        None if this node has no such image."""
+        """Return the digest of the image `reference` and the time at which the image was tagged with that name.
+
+        Returns None unless this node has the image and it was built in the cluster, as opposed to pulled from a
+        registry.
+        """
         built, wanted = self._library.store.find(reference), parse(reference)
         if built is None or not made_here(
             built, wanted, self._library.store.manifests(built) if wanted.digest else None

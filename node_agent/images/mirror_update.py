@@ -55,8 +55,11 @@ class MirrorUpdate:
     """One update of a mirror. Call `begin`, then `write` with the contents of the `wanted` files, then `finish`."""
 
     def __init__(self, root: Path, old: Listing, parts: Sequence[Listing]) -> None:
-        """Plan the update from the `old` listing to the one made of `parts`. Raises Invalid if the new listing is not
-        a valid file tree."""
+        """Plan the changes that make the build context in the directory `root` match a client's files.
+
+        `old` lists the files that are in `root` now, and `parts` are the pieces of the client's file listing. Raises
+        Invalid if the client's listing is not a valid file tree.
+        """
         self._root = root
         self._old = old
         new = self._new = {path: entry for part in parts for path, entry in part.items()}

@@ -73,8 +73,10 @@ class Buildah:
             yield Path(path)
 
     def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
-        """Return the environment for a command that may also contact these registries without verified TLS. Its
-        configuration is written into `directory`."""
+        """Return the environment variables that let one buildah command contact `insecure_registries` without verified
+        TLS, in addition to the node's configured insecure registries. They point to a `registries.conf` that this
+        method writes into `directory`.
+        """
         registries = directory / "registries.conf"
         registries.write_text(
             _registries_conf((*self._access.insecure, *insecure_registries), self._access.mirrors)

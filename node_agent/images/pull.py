@@ -207,8 +207,10 @@ class Pulls:
         self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     def _check_layers(self, image_id: str, reference: str) -> None:
-        """Raise Invalid unless an image received from another node has the layers that its configuration lists. buildah
-        does not check this: it compares the layers only with the manifest that the sender generated.
+        """Raise Invalid unless an image received from another node has the layers that the image's configuration lists.
+
+        buildah does not check this. It compares the layers only with the manifest, which proves nothing because the
+        sending node generated that manifest.
         """
         store, image = self._library.store, self._library.get(image_id)
         listed = (store.raw_config(image).get("rootfs") or {}).get("diff_ids") or []
@@ -280,8 +282,11 @@ def max_age(policy: str) -> float:
 
 
 def _from_nodes_first(reference: str, policy: str) -> bool:
-    """Return whether to ask the other nodes before a registry. This is the case for a pinned image that may have been
-    built in the cluster: its pull policy is `build`, or its name has no registry."""
+    """Return whether to request an image from the other nodes before trying a registry.
+
+    This is true if the reference includes a digest and the image may have been built in the cluster, which is assumed
+    if the pull policy is `build` or the name has no registry.
+    """
     if "@" not in reference or policy == "never":
         return False
     return policy == "build" or parse(reference).made_name.startswith("localhost/")

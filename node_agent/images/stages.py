@@ -42,8 +42,11 @@ class StageBuilder:
         build: Build,
         progress: Progress,
     ) -> None:
-        """Create the builder. `files` is None if the build context may change during the build. Its files then cannot
-        be hashed for cache keys, so the caching of COPY steps is left to buildah.
+        """Create the builder.
+
+        `files` computes digests of the build context's files, for use in cache keys. It is None if those files may
+        change during the build. In that case this class cannot cache COPY steps, and leaves that to buildah's own
+        cache.
         """
         self._library = library
         self._cache = cache
@@ -110,10 +113,11 @@ class StageBuilder:
         return ascii((steps[-1].text, request.platforms, stages, files, arguments)) if known else ""
 
     def _cached(self, base: str, inputs: Sequence[str]) -> list[str]:
-        """Return the base image, followed by the cached image of each step up to the first cache miss.
+        """Look up a stage's steps in pyswarm's build cache, given the cache key text of each step (`inputs`). Returns
+        the image `base`, followed by the cached image of each step up to the first cache miss.
 
-        If the request has `cache_to`, no step is treated as cached, because buildah can export to that cache only the
-        steps that it is given.
+        A step that is found here is never passed to buildah, so buildah cannot export it to an external cache
+        (`--cache-to`). If the build asks for such an export, every step is therefore treated as a miss.
         """
         images = [base]
         for each in () if self._request.no_cache or self._request.cache_to else inputs:
@@ -144,8 +148,10 @@ class StageBuilder:
 
     @asynccontextmanager
     async def _writable(self, request: BuildImage, *, needed: bool) -> AsyncGenerator[BuildImage]:
-        """Yield the request to build with. If its steps may modify the build contexts (`needed`), the yielded request
-        points to a temporary copy of them, so that the original files still match the cache keys computed from them.
+        """Yield the build request, pointed at a temporary copy of its build contexts if `needed` is true.
+
+        `needed` means that the build's steps may write to a context. Cache keys are computed from the original files,
+        so those files must not change.
         """
         files = self._files
         if not needed or files is None:
@@ -167,13 +173,14 @@ class StageBuilder:
                 await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
 
     def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
-        """Add the images from one run of buildah to the build cache.
+        """Add the images that one run of buildah produced to the build cache.
 
         buildah ran `ran` steps, starting from the image `start` and ending with the image `result`. `inputs` has the
-        cache key text of each of the last `len(inputs)` steps.
+        cache key text for each of the last `len(inputs)` steps.
 
-        The images are read from the store and not from buildah's output, into which a step can print anything. Each
-        step should have added one image and one history entry; otherwise nothing is recorded.
+        The image of each step is found by following the parents of `result` in the image store. buildah also prints
+        their ids, but a step could print fake ones. Nothing is recorded unless each step added exactly one image and
+        one entry of image history.
         """
         store = self._library.store
         image = self._library.get(result)

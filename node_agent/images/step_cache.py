@@ -1,8 +1,9 @@
-"""The index of the build cache (layer cache). It maps a key, which covers all inputs of a build step, to the image it
-produced.
+"""pyswarm's own index of the build cache (layer cache). It maps a key, which covers all inputs of a build step, to the
+image that the step produced.
 
-buildah finds a cached COPY only after it has copied the files again, and mounts a container for every cached step. A
-lookup here costs neither."""
+The index exists because buildah's cache lookups are slow: buildah finds a cached COPY only after it has copied the
+files again, and it mounts a container for every cached step.
+"""
 
 from __future__ import annotations
 

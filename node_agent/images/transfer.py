@@ -45,8 +45,12 @@ _PARTIAL = re.compile(r"(sha256:[0-9a-f]{64})@([0-9]{1,15})")
 
 
 def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, bytes]:
-    """Return the files of an image in buildah's `dir:` layout, except its layers. To import that directory, buildah
-    needs only the layers that its store lacks."""
+    """Return the metadata files of an image in buildah's `dir:` format, by file name: the version file, the manifest
+    and the configuration.
+
+    The layer files are not included. When buildah imports such a directory, it needs files only for the layers that are
+    not yet in its store.
+    """
     image_id = hashlib.sha256(config).hexdigest()
     manifest = {
         "schemaVersion": 2,
@@ -92,10 +96,12 @@ class Download:
     async def receive(
         self, incoming: AsyncIterator[Piece], check: Callable[[Mapping[str, bytes]], None]
     ) -> Mapping[str, bytes]:
-        """Write the files of one attempt, and return the manifests by their digests.
+        """Write the image files that another node sends in one transfer attempt. Returns the image's original
+        manifests, which the sender includes to prove the image's digest, keyed by their digests.
 
-        `check` is given the manifests before any file is written, and may raise. An unexpected file name raises
-        Invalid."""
+        `check` is called with those manifests before any file is written, and may raise to reject the image. An
+        unexpected file name raises Invalid.
+        """
         proofs: dict[str, bytes] = {}
         started: set[str] = set()
         async for name, data in incoming:

@@ -81,8 +81,9 @@ class Attachment:
         """Yield the container's output as it arrives, then its exit code. If the client detaches, exit code 0 is
         yielded immediately.
 
-        Closing the generator leaves the process running. If `stays_open` is true, the caller must call `idle` after
-        closing it.
+        Closing the generator leaves the container's process running. It also closes the attach socket, unless the
+        property `stays_open` is true. In that case the caller must call the method `idle`, which closes the socket once
+        the process exits.
         """
         try:
             async with run_concurrently(self._feed(source), self._detached.wait()) as (_, detaching):
@@ -100,8 +101,9 @@ class Attachment:
         return self._detached.is_set() or self._holds_input
 
     async def idle(self) -> None:
-        """Keep the socket open until the process exits, after the client has disconnected. conmon could otherwise treat
-        the closed socket as the end of the input."""
+        """After the client has disconnected, keep the attach socket open until the container's process exits. If the
+        socket were closed earlier, conmon could take that as end of input and close the process's standard input.
+        """
         loop = asyncio.get_running_loop()
         try:
             while await loop.sock_recv(self._stream, _PACKET):

@@ -135,8 +135,9 @@ def runtime_path(parent: str, task_id: str, *, systemd: bool) -> str:
 
 
 SCOPE_PROPERTIES: Mapping[str, str] = {"org.systemd.property.Before": "['pyswarm-agent.service']"}
-"""Annotations that make systemd stop the agent before the containers' scopes, so that the agent can stop the containers
-itself."""
+"""OCI annotations that order each container's systemd scope relative to the agent's service. At shutdown, systemd then
+stops the agent before the containers, which lets the agent stop them itself.
+"""
 
 
 def slice_name(parent: str) -> str:

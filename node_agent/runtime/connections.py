@@ -1,7 +1,8 @@
 """Reads a container's open client connections and traffic counters from /proc/PID/net (proc(5)).
 
-Only `clients` and `traffic` read files; the other functions are pure. Addresses in the tables are hexadecimal numbers
-in host byte order."""
+Only the functions `clients` and `traffic` read files; the others are pure. The kernel's socket tables, such as
+/proc/PID/net/tcp, give addresses as hexadecimal numbers in host byte order.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +38,10 @@ def connected(rows: Iterable[str]) -> bool:
 
 
 def bound(rows: Iterable[str]) -> bool:
-    """Return whether the socket table shows a UDP server.
+    """Return whether these rows of /proc/PID/net/udp show a UDP server, that is, a bound socket without a peer.
 
-    With UDP there is no way to know whether a client is waiting for a response, so any UDP server is assumed to have
-    one.
+    UDP has no connections, so there is no way to know whether a client is waiting for a response. Every UDP server is
+    assumed to have such a client.
     """
     return any(
         not _internal(local) and not int(_port(other), 16) for _, local, other, *_ in map(str.split, rows)

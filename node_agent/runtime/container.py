@@ -55,8 +55,9 @@ class Record:
 
     @classmethod
     def load(cls, bundle: Path) -> Record | None:
-        """Load the record, or return None if an agent was killed before writing it. Unknown fields from a newer agent
-        are ignored."""
+        """Load the `container.json` of a container's bundle directory, or return None if the agent was killed before it
+        wrote that file. Unknown fields, written by a newer version of the agent, are ignored.
+        """
         try:
             stored: Json = json.loads(read_text(bundle / "container.json"))
         except ValueError:
@@ -114,10 +115,11 @@ class Container:
         self._end_orphaned_execs()
 
     def _read_pids(self) -> None:
-        """Find the container's init process from the file that the agent writes after creating it.
+        """Find the container's init process from the bundle's file `init`, which the agent writes after it has created
+        the container.
 
-        If the agent was killed before writing that file, use the runtime's pid file, which is reliable as
-        long as conmon, the parent, is running.
+        If the agent was killed before writing that file, use the OCI runtime's pid file instead. That pid is trusted
+        only while conmon, the parent of the init process, is still running.
         """
         pid, _, started = read_text(self.bundle / "init").partition(" ")
         if started.isdecimal():

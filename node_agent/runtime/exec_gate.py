@@ -1,7 +1,8 @@
-"""Delays execs and health checks while their container is frozen for a volume snapshot.
+"""Delays execs and health checks while their container is paused (frozen) for a volume snapshot.
 
-The OCI runtime refuses to start a command in a paused container. A freeze is short and nobody asked for it, so commands
-wait for its end instead of failing."""
+The OCI runtime refuses to start a command in a paused container. Unlike a `docker pause`, this pause is short and was
+not requested by a user, so commands wait for it to end instead of failing.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Runs commands in a running container with `runc exec` (as for `docker exec`), and handles their streams and exit.
 
-The runtime is started with pipes or a terminal, and relays between them and the process in the container. Output and
-the runtime's exit arrive through the event loop, without polling. The agent does not control the command's process
-group, so it stops an exec by killing every process in the session that the runtime created."""
+The agent starts runc with pipes or a terminal, and runc relays data between those and the command in the container. The
+event loop reports output and runc's exit, without polling. The agent does not control the command's process group, so
+it stops a command by killing every process in the Unix session (setsid(2)) that runc created for it.
+"""
 
 from __future__ import annotations
 
@@ -305,10 +306,9 @@ class Exec:
         return not_started(self._head.decode(errors="replace")) if self._not_started() else status
 
     def _not_started(self) -> bool:
-        """Return whether the command failed to start, which shows as a missing pid file.
+        """Return whether the command failed to start: the OCI runtime exited with code 1 or 255 and left no pid file.
 
-        The runtime's exit code is checked too, because the pid file also disappears when the container is
-        killed.
+        A missing pid file is not proof enough, because the file also disappears when the container is killed.
         """
         return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
@@ -327,8 +327,10 @@ class Exec:
         self._ended = True
 
     def _leaders(self) -> list[int]:
-        """Return the pid of the command's first process, as a list that is empty if there is none yet. It is read from
-        the runtime's pid file and, because that file may not exist yet, also from the runtime's child processes.
+        """Return a list with the pid of the command's first process, or an empty list if it has not started yet.
+
+        The pid is read from the OCI runtime's pid file. That file may not exist yet, so the runtime's child processes
+        are included too.
         """
         found = children(self._process.pid)
         with suppress(OSError, ValueError):

@@ -345,9 +345,12 @@ class Conmon:
         return self._containers.get(task_id) or self._adopt(task_id)
 
     def _adopt(self, task_id: str) -> Container | None:
-        """Read a container's files and start watching it. Returns None if it does not exist. If the container is
-        already cached (a client attached while it was being created), the same object is kept, because callers are
-        waiting on it."""
+        """Load a container from its bundle directory, start watching it, and return it. Returns None if it does not
+        exist.
+
+        A `Container` object for it may already be cached, if a client attached while the container was being created.
+        That object is updated rather than replaced, because callers are waiting on it.
+        """
         directory = self._bundle(task_id)
         if not directory.is_dir():
             return None
@@ -387,8 +390,10 @@ class Conmon:
             container.ended.set_result(Exit(code=UNKNOWN_EXIT, finished_at=self._clock.now()))
 
     async def _thorough_removal(self, container: Container) -> None:
-        """Kill the processes left in the cgroup (with `pid: host`, they do not die with init), then let the runtime
-        remove the rest."""
+        """Kill the processes that are left in a container's cgroup, then delete the container, through the OCI runtime
+        if necessary. Processes can be left because, with `pid: host`, they do not die with the container's init
+        process.
+        """
         cgroups.kill(self.layout, container.record.cgroup)
         pause = 0.001
         while pause < 1 and container.processes():

@@ -69,8 +69,10 @@ def exec_fifo(root: Path, task_id: str) -> Path:
 
 
 def never_ran(container: Container, root: Path, log: Path) -> bool:
-    """Return whether the container exited without running its command, because an agent was killed while
-    starting it. In that case runc's init fails to write to its FIFO, and logs the error.
+    """Return whether the container exited without running its command, because the agent was killed while starting it.
+
+    Before it runs the command, runc's init process writes to a FIFO that the agent reads. If the agent is gone, that
+    write fails, and this function finds the error in the file `log`.
     """
     if not container.record.known_to_runc or not container.ended.done() or container.ended.result().code != 1:
         return False
@@ -83,9 +85,12 @@ def never_ran(container: Container, root: Path, log: Path) -> bool:
 
 
 def delete(container: Container, root: Path) -> bool:
-    """Delete an exited container as `runc delete` does: remove its cgroups (which fails while a process is in them),
-    then runc's state. Returns False if the runtime must do it: for another runtime, systemd scopes, hooks or leftover
-    processes."""
+    """Delete an exited container as `runc delete` does, but without running runc: remove its cgroups, then its entry in
+    runc's state directory `root`.
+
+    Returns False if the caller must run the OCI runtime's own `delete` instead. That is the case if the runtime is not
+    runc, the container has a systemd scope or OCI hooks, or processes are left in its cgroups.
+    """
     if not container.record.known_to_runc or container.record.systemd or container.record.hooked:
         return False
     if not container.ended.done():

@@ -46,11 +46,13 @@ class Machine:
 
 
 def convert(profile: Json, machine: Machine, capabilities: frozenset[str]) -> Json:
-    """Return the OCI `linux.seccomp` object for a container with these capabilities on this machine.
+    """Convert a seccomp profile in Docker's format to the OCI `linux.seccomp` object, for a container with these
+    capabilities on this machine.
 
-    Rules are dropped if their condition is false or they only repeat the default action. The listener path is dropped
-    too, because it would let a profile make the runtime connect to any socket on the node as root. Raises Invalid if
-    the document is not a profile."""
+    A rule is dropped if its `includes` or `excludes` condition rules out this container, or if it only repeats the
+    default action. The profile's `listenerPath` is dropped too, because it could make the runtime connect as root to
+    any socket on the node. Raises Invalid if `profile` is malformed.
+    """
     default = profile.get("defaultAction")
     if not isinstance(default, str):
         raise Invalid("security_opt seccomp: the profile has no defaultAction")

@@ -27,8 +27,11 @@ DOCKERENV = "/.dockerenv"
 _IMAGE = "image"
 """File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
 _UNUSED = "unused"
-"""Marker file in a standalone container's layer that exists until a task has run in the layer. Layers are normally
-deleted with their tasks, so a marked layer needs separate cleanup.
+"""The name of a marker file in the writable layer of a standalone container (as from `docker create`) that has never
+been started.
+
+Layers are normally deleted with the tasks that ran in them. Such a container has had no task, so the marker identifies
+the layers that need separate cleanup.
 """
 _OWNER = "layer"
 """File in a task's directory that names the standalone container whose writable layer the task uses. A

@@ -180,11 +180,12 @@ def overlay_escape(path: Path) -> str:
 
 
 def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path) -> None:
-    """Mount a writable overlay. The first entry of `lower` is the topmost layer.
+    """Mount a writable overlayfs at `target`. The first entry of `lower` is the topmost layer.
 
-    The mount is `volatile`: nothing waits for the disk, and unmounting does not sync the whole file system that holds
-    `upper`. A layer that was mounted when the machine went down cannot be mounted again until `work` is removed, which
-    is the caller's decision."""
+    The mount uses overlayfs's `volatile` option: syncs do not wait for the disk, and unmounting does not sync the whole
+    file system that holds `upper`. In return, if the machine goes down while the overlay is mounted, the kernel refuses
+    to mount it again until the directory `work` is removed. The caller decides whether to remove it.
+    """
     data = (
         f"lowerdir={':'.join(overlay_escape(path) for path in lower)},"
         f"upperdir={overlay_escape(upper)},workdir={overlay_escape(work)}"

@@ -185,9 +185,12 @@ class TaskMounts:
         )
 
     def _map_docker_path(self, requested: Path) -> Path | None:
-        """Map a missing path below /var/lib/docker to the agent's equivalent, or return None if there is none.
+        """Map a bind mount's source below /var/lib/docker to the same path below the agent's state directory. Returns
+        None unless the requested path is missing and the mapped path exists.
 
-        Both directories store volumes in the same layout, and tools such as Portainer's agent mount Docker's path."""
+        Tools such as Portainer's agent mount Docker's volume directory. The mapping makes them work, because pyswarm
+        stores volumes in the same layout as Docker.
+        """
         if not requested.is_relative_to(_DOCKERS_DATA) or requested.exists():
             return None
         (self._paths.state / "volumes").mkdir(mode=0o700, exist_ok=True)
@@ -227,11 +230,12 @@ class TaskMounts:
         return BindMount(source=str(data), target=target, options=options)
 
     def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
-        """Return the volume to create for a mount, and whether its driver options should overwrite those of a volume of
-        that name that already exists on this node.
+        """Return the volume to create for a mount, and a flag: whether to overwrite the driver options if this node
+        already has a volume of that name.
 
-        If the managers have a spec for the volume, its options always overwrite the local ones. Otherwise the mount's
-        driver options overwrite them, if it has any. This way every node mounts the same storage.
+        If the managers have a spec for the volume, the options come from that spec and the flag is true. Otherwise they
+        come from the mount, and the flag is true if the mount specifies any. Overwriting the options makes every node
+        mount the same storage.
         """
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver
@@ -268,11 +272,11 @@ class TaskMounts:
             ) from error
 
     def _subpaths(self, work: _MountPlan) -> None:
-        """For each mount with a `subpath` of a volume or image, bind that subpath to a directory of the
-        agent, which the container then mounts.
+        """Prepare the mounts that select a `subpath` of a volume or image. Each subpath is bind-mounted onto a
+        directory that the agent owns, and the container then mounts that directory.
 
-        The bind uses a file descriptor, so a symlink that a container creates meanwhile cannot escape the
-        volume.
+        The subpath is opened first and mounted by its file descriptor. A running container therefore cannot swap in a
+        symlink that leads out of the volume.
         """
         for number, mount in enumerate(work.task.spec.container.mounts):
             if mount.type in ("volume", "bind") and mount.volume_subpath:

@@ -100,7 +100,8 @@ class Storage:
     async def known(self) -> Sequence[str]:
         """Return the sorted ids of the tasks that have files or mounts on this node.
 
-        Containers that were never started are left out, because they have no task.
+        A standalone container that was created but never started (`docker create`) can have files too. It is left out,
+        because it has no task.
         """
         found = set[str]()
         for base in (self._paths.state / "tasks", self._paths.run / "tasks"):
@@ -121,15 +122,16 @@ class Storage:
         return self._layers.sizes()
 
     async def forget_unused(self, containers: Collection[str]) -> None:
-        """Delete the files of those containers in `containers` that were never started. The files of a container that
-        was started are cleaned up with its tasks instead.
+        """Delete the files of each standalone container (as from `docker create`) in `containers` that was never
+        started. Starting a container creates a task, and its files are then cleaned up with its tasks instead.
         """
         for owner in set(self._layers.unused()) & set(containers):
             await self.forget(owner)
 
     async def forget_strays(self, known: Collection[str]) -> None:
-        """Delete the files of never-started containers that are not in `known`. Recent ones are kept, because they may
-        have been created after the caller built its list."""
+        """Delete the files of standalone containers that were never started and whose ids are not in `known`. Recently
+        created containers are skipped, because they may be newer than the caller's list `known`.
+        """
         old = self._clock.now() - _MIN_STRAY_AGE
         await self.forget_unused(self._layers.strays(known, old))
 

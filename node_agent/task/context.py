@@ -35,17 +35,18 @@ class WorkerOptions:
     parallel_starts: int = 0
     """How many containers may be prepared or started at the same time; 0 means twice the number of cores."""
     drain_delay: float = 1.0
-    """Maximum delay between a task's removal from the load balancers and its stop signal. The delay lets other nodes
-    update their network tables, and lets clients receive their responses. There is no delay if no other node sends
-    traffic to the task.
+    """The maximum seconds between a task's removal from the load balancers and its stop signal (connection draining).
+
+    The delay lets other nodes learn that they must stop sending traffic to the task, and lets clients receive their
+    responses. There is no delay if no other node sends traffic to the task.
     """
     proxy_drain_delay: float = 5.0
     """The drain delay for a task that receives requests from the HTTP proxy, instead of `drain_delay`. It
     lets the task finish the requests in progress.
     """
     lookup_time: float = 0.1
-    """Time allowed for a late client to connect: one that resolved the task's address just before the task was removed
-    from DNS.
+    """Seconds for which a task that is about to stop waits for late connections. They come from clients that resolved
+    the task's address just before it was removed from DNS.
     """
     resync_interval: float = 60.0
     """Interval for correcting drift in the kernel's network tables and for unmounting unused images."""

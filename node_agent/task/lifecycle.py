@@ -91,11 +91,12 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
 
 
 def starts_soon(task: Task, now: float) -> bool:
-    """Return whether the container of a task that is waiting to start should be created in advance.
+    """Return whether to create the container of a waiting task now, ahead of the task's start.
 
-    It should while the task waits for the task that it replaces to stop, or for its restart delay. It should not while
-    the task waits for other services, which may take indefinitely, or if the task has per-replica volumes, which the
-    old task is still using.
+    This is true if the task waits only for the old task that it replaces to stop, or for a restart delay that ends
+    within CREATE_AHEAD seconds. It is false if the task waits for other services, which may take indefinitely. It is
+    also false if the service has a separate volume for each replica, because the old task is still using this replica's
+    volume.
     """
     return not task.waiting_for and not task.slot_volumes and task.not_before - now < CREATE_AHEAD
 
@@ -150,8 +151,8 @@ class HealthPolicy:
     retries: int = DEFAULT_RETRIES
     start_period: float = 0.0
     start_interval: float | None = None
-    """Seconds between checks during the start period. If None, the checks start close together and spread out
-    to Docker's default of 5 s.
+    """Seconds between health checks during the start period. If None, the interval starts short and doubles after each
+    check, up to Docker's default of 5 s.
     """
 
 
@@ -221,8 +222,11 @@ def health_start(now: float) -> Health:
 
 
 def grace(policy: HealthPolicy) -> float:
-    """Return the seconds after the start during which a failed probe does not count. This is the start period or, if
-    there is none, the time before Docker would run its first probe."""
+    """Return the number of seconds after a container's start during which failed health checks are ignored.
+
+    This is the health check's `start_period`. If that is not set, it is one `interval`, the time that Docker waits
+    before its first check.
+    """
     return policy.start_period or policy.interval
 
 

@@ -41,10 +41,10 @@ class ManagerLink:
     """
 
     def __init__(self, heartbeat: Callable[[], Awaitable[bool]], fenced: Callable[[str], bool]) -> None:
-        """Create the link. `heartbeat` returns whether a manager answers now.
+        """Create the object that tracks whether this node can reach the managers.
 
-        `fenced` returns whether a task must stay stopped, because its volume may have failed over to another
-        node.
+        The callback `heartbeat` returns whether a manager answers now. The callback `fenced` takes a task id and
+        returns whether that task must stay stopped, because another node may have taken over its volume (failover).
         """
         self._heartbeat = heartbeat
         self._fenced = fenced

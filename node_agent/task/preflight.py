@@ -1,8 +1,8 @@
-"""Preflight checks: tests whether a running task's replacement could start on this node, before the running
-task is stopped.
+"""Preflight checks: tests whether a new task could start on this node, before the running task that it replaces is
+stopped.
 
-The check uses no resources that the running task holds. The managers request it when the replacement can only
-be placed where its predecessor runs (`manager.orchestrator.preflight`).
+The managers request the check when the new task cannot be scheduled yet, because it needs the running task's host port,
+reserved resources or IP address (`manager.orchestrator.preflight`). The check itself uses none of these.
 """
 
 from __future__ import annotations

@@ -45,10 +45,12 @@ class Preparation:
         return task, variables
 
     def linked(self, task: Task) -> tuple[Task, Sequence[str]]:
-        """Return the task with host entries for its links, and the links' environment variables.
+        """Apply a container's legacy links (`--link`). Returns the task with /etc/hosts entries for the linked
+        containers, and the environment variables that describe those containers.
 
         This applies only on the default bridge network, which has no DNS names for containers. On other networks the
-        DNS resolver handles links."""
+        DNS resolver handles links.
+        """
         if not task.spec.container.links or not self._on_default_network(task):
             return task, ()
         spec, hosts, variables = task.spec.container, list[str](), list[str]()
@@ -161,8 +163,12 @@ class Preparation:
 def _merge_mounts(
     own: Sequence[BindMount], network: Sequence[BindMount], *, read_only: bool
 ) -> tuple[BindMount, ...]:
-    """Return the task's mounts, followed by hosts, hostname and resolv.conf unless the task mounts its own. These three
-    are read-only if the root is."""
+    """Return the task's mounts (`own`), followed by the mounts of /etc/hosts, /etc/hostname and /etc/resolv.conf
+    (`network`).
+
+    Each of those three is left out if the task has its own mount at that path. They are mounted read-only if the
+    container's root file system is read-only.
+    """
     targets = {mount.target for mount in own}
     extra = [mount for mount in network if mount.target not in targets]
     if read_only:

@@ -1,9 +1,11 @@
-"""The agent's records of its tasks. They survive an agent restart, but most must not survive a reboot.
+"""The files in which the agent records its tasks. They survive an agent restart, but most must not survive a reboot.
 
-The assigned tasks, their last statuses and the rest of the assignment may contain secrets, so they are kept on the
-tmpfs (`Paths.run/agent`). Like the containers, they are gone after a reboot. The disk (`Paths.task_state(id)/status`)
-records only that a task was starting and how it ended, so that a task that ran before a reboot is reported as failed
-instead of being run again."""
+The tasks, their last statuses and the other objects that the managers assigned to this node may contain secrets. They
+are therefore kept on a tmpfs (`Paths.run/agent`) and, like the containers, are gone after a reboot.
+
+A file on disk (`Paths.task_state(id)/status`) records only that a task was starting and how it ended. With it, a task
+that ran before a reboot is reported as failed instead of being run again.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +35,9 @@ class SavedTask:
     image_ids: tuple[str, ...] = ()
     """The id of the task's image, followed by those of images mounted as volumes."""
     untouched: bool = False
-    """Whether the previous agent saved no status for this task on the tmpfs. `status` then comes from the managers or
-    from the disk, and may date from before the last boot.
+    """Whether the agent, when it restarted, found no saved status for this task in its records on the tmpfs, which a
+    reboot clears. If so, the field `status` comes from the managers or from the record on disk, and may date from
+    before the last boot.
     """
 
 

@@ -73,9 +73,11 @@ class Supervisor:
         image_ids: tuple[str, ...] = (),
         image: ImageConfig | None = None,
     ) -> None:
-        """Create the supervisor. `lost` means that the task started before this machine (or its tmpfs) went
-        down, and will not run again. `clean` means that its container and network namespace are gone.
-        `reported` means that its terminal status was reported to the managers.
+        """Create the supervisor of a task.
+
+        `lost` means that the task had already started when the machine rebooted or the agent's tmpfs with its runtime
+        state was lost; such a task is not run again. `clean` means that the task's container and network namespace have
+        been removed. `reported` means that the task's terminal status was reported to the managers.
         """
         self.task = task
         self.status = status
@@ -232,10 +234,10 @@ class Supervisor:
             step.result()
 
     def _set(self, state: TaskState, **changes: Any) -> None:
-        """Update, save and report the task's status. The state never goes backwards.
+        """Update the task's status, save it, and report it to the managers. The state never goes backwards.
 
-        A terminal status is only saved here, so that the exit code is on record before the container is removed.
-        `_clean` reports it to the managers later, once the container, namespace and ports are gone.
+        A terminal status is saved but not yet reported. Saving it now records the exit code before the container is
+        removed. The method `_clean` reports it later, once the container, its network namespace and its ports are gone.
         """
         continues = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
         since = self.status.timestamp if continues else self._clock.now()
@@ -378,9 +380,12 @@ class Supervisor:
         return lifecycle.health_policy(spec, self.image.healthcheck, self.image.shell)
 
     async def pause(self, paused: bool) -> None:
-        """Pause or unpause the container. Health checks are suspended while it is paused, and a stop unpauses it first.
+        """Pause or unpause the container, like `docker pause` and `docker unpause`. Health checks are suspended while
+        the container is paused, and stopping a paused container unpauses it first.
 
-        Waits for the end of a freeze. Raises Conflict if the container is already in the requested state."""
+        If the container is frozen for a volume snapshot, this waits until the snapshot releases it. Raises Conflict if
+        the container is already in the requested state.
+        """
         async with self._pause_lock:
             if self.status.paused == paused:
                 raise Conflict(f"container {self.task.name} is {'already' if paused else 'not'} paused")
@@ -399,10 +404,11 @@ class Supervisor:
                 self._unpaused.set()
 
     async def freeze(self) -> None:
-        """Pause the container for a volume snapshot, until `unfreeze` or a stop. Unlike `pause`, this does not show in
-        the task's status, and makes commands wait instead of fail.
+        """Pause the container for a volume snapshot, until `unfreeze` is called or the task is stopped.
 
-        Raises Conflict if a user has paused the container."""
+        Unlike a user's `docker pause`, this pause does not show in the task's status, and execs wait for it to end
+        instead of failing. Raises Conflict if a user has already paused the container.
+        """
         await self._pause_lock.acquire()
         try:
             if self.status.paused:

@@ -1,8 +1,9 @@
 """Back up, list, verify and restore volumes with restic, or export them as tar archives.
 
-Volumes are first mirrored into a scratch directory from one snapshot, so no container stays frozen during the upload.
-The restic repository can be on S3, on an SFTP server or in a directory. Old backups are deleted according to the
-volume's retention policy (`keep`)."""
+A backup first copies the volumes into a local scratch directory, pausing their containers briefly to get a consistent
+snapshot. restic then uploads that copy while the containers run. The restic repository can be on S3, on an SFTP server
+or in a directory. Old backups are deleted according to the volume's retention policy (`keep`).
+"""
 
 from __future__ import annotations
 
@@ -36,10 +37,11 @@ with a volume name, which never contains one.
 _CHECKSUM = "pyswarm:checksum="
 """Prefix of the tag that holds the checksum of the content passed to restic."""
 _PROVISIONAL = "pyswarm:provisional"
-"""The restic tag that makes a restore of `latest` skip a backup.
+"""The restic tag that makes a restore of the `latest` backup skip the tagged backup.
 
-It is put on the backups of a newly created volume when the repository also has backups of an earlier volume with the
-same name, because the user may still want to restore those.
+When a volume is created with the name of an earlier volume that still has backups in the repository, the new volume's
+backups get this tag. Otherwise they would become `latest`, although the user may still want to restore the earlier
+volume's data.
 """
 _CONTENT = r"""
 cd "$1"

@@ -166,8 +166,11 @@ def _apply_blocks(file: int, size: int, stream: int, require_space: Callable[[in
 
 @contextmanager
 def _open_unshared(root: Path, name: bytes, require_space: Callable[[int], None]) -> Generator[int]:
-    """Open a file for patching. A file that is hard-linked to the previous replica is copied first, so that the
-    previous replica stays complete."""
+    """Open a file of a volume replica, in order to write changed blocks into it.
+
+    The file may be a hard link that is shared with the previous version of the replica. In that case it is first
+    replaced with a copy, so that the previous version stays intact.
+    """
     with _open_regular(root, name, os.O_RDWR) as old:
         if old is None:
             raise Diverged(f"the replica has no file {os.fsdecode(name)}")
@@ -225,8 +228,9 @@ def _write(file: int, data: memoryview, offset: int) -> None:
 def _hasher() -> Callable[[bytes | memoryview], bytes]:
     """Return the function that hashes a block: GMAC with a fixed key, used as a 128-bit checksum.
 
-    It is about ten times as fast as SHA-256 on processors without SHA instructions. Speed matters because, on a file
-    system without reflinks, containers stay paused while the blocks are hashed.
+    It is about ten times as fast as SHA-256 on processors without SHA instructions. Speed matters for volume snapshots:
+    if the file system cannot clone files (reflinks), the live files are hashed, and their containers stay paused until
+    that is done.
     """
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 

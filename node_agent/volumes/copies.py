@@ -21,8 +21,10 @@ SIZE_AGE = 10.0
 """Seconds for which a measured size is cached."""
 WRITER = "writer.json"
 RECEIVED, COPIED = "received", "copied"
-"""Names of two files next to a volume's data. RECEIVED holds the number of the last transfer that arrived completely.
-COPIED holds the time of the snapshot, if the data is a replica. See `node_agent.volumes.moves`.
+"""The names of two files next to a volume's data directory (see `node_agent.volumes.moves`).
+
+RECEIVED holds the number of the last transfer from another node that arrived completely. COPIED exists only if the data
+is a replica of another node's volume, and holds the time at which that volume's snapshot was taken.
 """
 
 

@@ -1,20 +1,21 @@
 """Copies a volume's content to another node in several transfers (passes), using `tar`, `find`, `sort` and `comm`.
 
 The first pass sends everything while the volume is in use; each later pass sends the changes since the previous one.
-The last pass runs when the volume is no longer in use, and then both ends compare their content.
+The last pass runs when the volume is no longer in use, and then both nodes compare their content.
 
 Each pass lists all files with their inodes and times, and finds the changes by comparing that list with the previous
-one (`comm`). A file written during the previous pass may look unchanged, because writing to an already dirty mapped
-page updates no timestamp. So every file whose ctime is later than the start of that pass is sent again. The start time
-is the timestamp of a marker file, so that it comes from the same kernel clock as the files' times.
+one (`comm`). This can miss a file that was being written during the previous pass, because only the first write to a
+memory-mapped page updates the file's times, until the page is flushed. So every file whose ctime is later than the
+start of the previous pass is sent again, even if it looks unchanged. The start time is the timestamp of a marker file,
+so that it comes from the same kernel clock as the files' times.
 
 With the `blocks` option, only the changed blocks of large files are sent (`node_agent.volumes.blocks`), and tar sends
 the rest. Agents before 0.3.0 support only tar.
 
 A volume in use can also be sent as a consistent snapshot (see `snapshot`). Its containers are paused while the changes
-are copied to a staging area on the local disk, and are sent from there after the containers resume. Changed large files
-are staged as reflinks if the file system supports them; otherwise they are read and their changed blocks are stored.
-Changed small files are always staged as a tar archive.
+are copied to a staging area on the local disk. The containers then resume, and the staged changes are sent. Changed
+large files are staged as reflinks if the file system supports them; otherwise they are read and their changed blocks
+are stored. Changed small files are always staged as a tar archive.
 
 The lists of file names are kept on disk, not in memory, because there may be millions of names.
 """
@@ -55,8 +56,8 @@ CHUNK = 256 * 1024
 MAX_KEPT_PASSES = 8
 """Number of past transfers (passes) whose file lists the sender keeps, as a base for incremental transfers."""
 SMALL_STAGE = 1 << 20
-"""Bytes of temporary space that a snapshot may use even on a nearly full disk. Small changes are thus still replicated
-when a replica on another node is needed most.
+"""Bytes of temporary disk space that a volume snapshot may use even if the disk is nearly full. This keeps small
+changes replicating to other nodes, which matters most when the local disk is running out of space.
 """
 Freeze = Callable[[], AbstractAsyncContextManager[None]]
 """A function that returns a context manager, which prevents all writes to the volume for the duration of the block."""
@@ -92,12 +93,12 @@ if [ -n "$blocks" ] && [ -s all-large ]; then
     mv small names
 fi
 """
-"""A script that lists all files of the volume, and writes the lists of names to send or delete in one transfer
-(`Pass`).
+"""A script that lists all files of a volume, and works out which ones a transfer (`Pass`) must send and which ones the
+receiver must delete.
 
-A file that appears after the listing is not sent. If it were, and it was deleted before the next listing, no transfer
-would delete it on the receiver. Each file is sent together with its directory, to keep the directory's times correct,
-and with its other hard links, which tar would otherwise split into separate files.
+Only listed files are sent. Deletions are found by comparing two listings, so the receiver would never be told to delete
+a file that was sent without being listed. Each file is sent together with its directory, to keep the directory's times
+correct, and with its other hard links, which tar would otherwise split into separate files.
 """
 _DIGEST = rf"""
 find "$1" -xdev ! -type s \( -type d -printf 'd %m %U %G %T@ %P\0' -o -printf '%y %m %U %G %s %T@ %n %l %P\0' \) |
@@ -150,8 +151,11 @@ class Pass:
     archive.
     """
     staged: Path | None = None
-    """For a snapshot, the file that was written while the containers were paused. It holds the transfer's stream,
-    except for the blocks of reflinked large files, which are sent before it.
+    """If this transfer is a snapshot, the temporary file to which its data was written while the volume's containers
+    were paused.
+
+    Large files that could be cloned (reflinked) are not in this file. Their changed blocks are read from the clones and
+    sent first.
     """
     began: int | None = None
     """The time at which this transfer started, in nanoseconds. Files changed after it are sent again by the next
@@ -224,12 +228,12 @@ class VolumeSender:
     async def prepare_pass(
         self, number: str, since: str = "", freeze: Freeze | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
-        """Prepare the transfer `number`, which the caller then sends inside the block.
+        """Prepare the transfer with the id `number`, which the caller then sends inside the `async with` block.
 
-        It contains all files, or only the changes since the start of the earlier transfer `since`. With
-        `freeze`, the containers are paused for a consistent snapshot. `in_use` means that a container may
-        write to the volume meanwhile. Raises Conflict when `since` is unknown, and Invalid when a file cannot
-        be read.
+        The transfer contains all files or, if `since` is the id of an earlier transfer, only the changes since that one
+        started. With `freeze`, the volume's containers are paused to take a consistent snapshot. `in_use` means that a
+        container may write to the volume during the transfer. Raises Conflict when `since` is unknown, and Invalid when
+        a file cannot be read.
         """
         if freeze is not None:
             async with snapshot([PassRequest(sender=self, number=number, since=since)], freeze) as (
@@ -328,8 +332,11 @@ class VolumeSender:
                 path.unlink(missing_ok=True)
 
     def _remove_old_passes(self, number: str) -> None:
-        """Delete the records of any earlier attempt at the transfer `number`, and of all but the newest MAX_KEPT_PASSES
-        transfers. Records remain for a transfer until an incremental transfer based on it succeeds.
+        """Delete the sender's records (such as file lists) of all but the newest MAX_KEPT_PASSES transfers, and of any
+        earlier attempt at the transfer `number`.
+
+        A transfer's records are normally deleted when the next incremental transfer succeeds, so they pile up when
+        transfers fail.
         """
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
         for old_number in (number, *(path.stem for path in known[:-MAX_KEPT_PASSES])):
@@ -475,10 +482,10 @@ async def _read(file: Path) -> AsyncGenerator[bytes]:
 
 
 async def clone_links(source: Path, target: Path) -> None:
-    """Copy a directory tree using hard links.
+    """Copy the directory tree `source` to `target` using hard links.
 
-    A transfer can safely be received into `target`: it replaces files instead of modifying them, so the linked files in
-    `source` never change.
+    It is safe to apply an incoming volume transfer to `target` afterwards. A transfer replaces files instead of
+    modifying them in place, so the linked files in `source` never change.
     """
     await asyncio.to_thread(remove_tree, target)
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
@@ -524,11 +531,11 @@ async def flush(directory: Path) -> None:
 
 
 async def digest(data: Path, *, links: bool = True) -> str:
-    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing
-    copies of a volume.
+    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing copies of
+    a volume.
 
-    Without `links`, it covers only the fields in a transfer's file list, and can be compared with
-    `digest_of_list`.
+    If `links` is false, the digest covers only the fields that the sender records when it lists the files for a
+    transfer. It can then be compared with the digest of such a list (`digest_of_list`).
     """
     return (await shell(_DIGEST if links else _DIGEST_UNLINKED, data)).split()[0].decode()
 

@@ -34,10 +34,11 @@ class DockerVolumes:
         """One lock per Docker volume, so that an interrupted transfer has finished before the next one begins."""
 
     async def copy_in(self, request: ask.ImportDockerVolume) -> ask.Nothing:
-        """Copy a Docker volume to this node, in full or incrementally. The data is stored as the incoming copy of the
-        volume `request.name`, and does not yet replace that volume's data.
+        """Copy a volume of the local Docker daemon into pyswarm, in full or incrementally. Docker's volume is only
+        read.
 
-        Docker's volume is only read.
+        The copy is stored next to the current data of the pyswarm volume `request.name`, and does not yet replace that
+        data.
         """
         moves = self._storage.moves
         async with self._locks[request.docker_name]:

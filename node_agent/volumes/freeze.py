@@ -84,7 +84,9 @@ class VolumeFreezer:
         """Pause every container that uses one of the volumes for the duration of the block, and call `report` with the
         length of the pause in seconds.
 
-        All `before` hooks run first. Calls that involve the same container run one at a time, including their hooks.
+        `volumes` maps each volume to its hook commands. All `before` hooks run before any container is paused.
+        Concurrent calls of this method that involve the same container run one at a time, including their hooks.
+
         Raises Invalid if a hook fails or the pause takes too long. Raises Conflict if a container may have written to a
         volume during the block, either because it was newly started or because it was unpaused in order to be stopped.
         """

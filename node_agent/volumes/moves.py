@@ -114,9 +114,11 @@ class VolumeMoves:
     async def snapshot(
         self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks], *, blocks: bool
     ) -> AsyncGenerator[float]:
-        """Take one snapshot of several volumes for the transfer `number`, and yield the seconds for which
-        their containers were paused. `since` maps each volume to its previous transfer. Inside the block,
-        `send` sends the snapshots.
+        """Take one consistent snapshot of several volumes, to be sent as the transfer `number`. Yields the seconds for
+        which their containers were paused.
+
+        `since` maps each volume's name to the number of its previous transfer; only the changes since that transfer are
+        included. Inside the `async with` block, the caller sends each volume with the method `send`.
         """
         requests = [
             PassRequest(sender=self._sender(name, blocks=blocks), number=number, since=known)
@@ -144,11 +146,12 @@ class VolumeMoves:
         blocks: bool = False,
         staged: bool = False,
     ) -> AsyncGenerator[Piece]:
-        """Send one transfer of a volume directly to the node `to`, or yield its chunks for the manager to
-        relay if that node is unreachable.
+        """Send the transfer `number` of a volume directly to the node `to`. If that node is unreachable, yield the data
+        in chunks instead, for the manager to relay.
 
-        With `staged`, the data comes from the snapshot that `snapshot` prepared. With `freeze_hooks`, a snapshot of
-        only this volume is taken. Otherwise the data is read from the live volume. Raises NotFound.
+        With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. With `freeze_hooks`,
+        this call pauses the volume's containers and takes a snapshot itself. Otherwise the data is read from the live
+        volume. Raises NotFound.
         """
         sender = self._sender(name, blocks=blocks)
         if not staged:
@@ -300,10 +303,13 @@ class VolumeMoves:
         return kept
 
     async def settle_group(self, labels: Mapping[str, Mapping[str, str]], copied: float) -> Mapping[str, str]:
-        """Swap the incoming replicas of several volumes into place, either all or none.
+        """Replace this node's data of several volumes with the replicas received from another node, either for all of
+        the volumes or for none.
 
-        A journal lets the next agent finish after a crash. `labels` and the result are keyed by volume name.
-        Raises Conflict unless all replicas have arrived and the volumes are unused.
+        `labels` maps each volume's name to its labels, and `copied` is the time of the replicas' snapshot. The result
+        maps volume names to what the method `settle` returns for a single volume. If the agent crashes midway, it
+        completes the swap from a journal file when it restarts. Raises Conflict unless all replicas have arrived and
+        the volumes are unused.
         """
         async with AsyncExitStack() as stack:
             entries: dict[str, object] = {}
@@ -339,11 +345,11 @@ class VolumeMoves:
             _sync(self._root)
 
     def _swap(self, name: str, inode: int) -> str:
-        """Make the incoming copy, identified by the inode of its directory, the volume's data directory, unless it
-        already is.
+        """Move the copy of a volume that this node received into place as the volume's data directory.
 
-        An interrupted earlier attempt may have left replaced data behind. If that data is now saved as a separate
-        volume, returns that volume's name, and otherwise "".
+        `inode` is the inode of the copy's directory. It shows whether an interrupted earlier attempt already made the
+        swap. Such an attempt may also have left the volume's old data behind. If this call saves that data as a
+        separate volume, it returns the name of that volume, and otherwise "".
         """
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
@@ -380,8 +386,8 @@ class VolumeMoves:
         return kept
 
     def keep_replica(self, name: str) -> None:
-        """Protect this node's replica of the volume from deletion: when `settle` next replaces it with an incoming
-        copy, it is kept as a separate volume.
+        """Protect this node's replica of the volume from deletion. A replica is normally deleted when a newly received
+        copy replaces it (`settle`); after this call, it is saved as a separate volume instead.
         """
         (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
 

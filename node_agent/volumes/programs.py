@@ -65,11 +65,11 @@ async def jailed(
     stdout: Stream | None = None,
     after: Sequence[str] = (),
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """Run a command in a chroot that contains the volume directory `data`. The chroot's mounts disappear when the
-    command exits.
+    """Run the command `argv` in a chroot that contains the volume directory `data`. The chroot's mounts disappear when
+    the command exits.
 
-    `after` is an optional command line from `block_program`. That program runs first, outside the chroot, and then
-    executes the command.
+    If `after` is given, `argv` runs after it: `after` is a command line for `node_agent.volumes.blocks` (see
+    `block_program`), which does its work outside the chroot and then executes `argv` in the chroot.
     """
     root = notes / "root"
     root.mkdir(exist_ok=True)
@@ -101,10 +101,12 @@ async def wait_for_success(
     error_in_line: Callable[[bytes], str] = lambda line: "",
     conflict: int | None = None,
 ) -> None:
-    """Wait for a process, and raise Invalid with its last error lines if its exit code is not in `accepted`.
+    """Wait for a process, and raise Invalid with the last lines of its standard error if its exit code is not in
+    `accepted`.
 
-    Also raises Invalid if the function `error_in_line` returns a message for one of its error lines. The exit code
-    `conflict` raises Conflict instead.
+    The function `error_in_line` is called with each line of standard error. If it returns a message, Invalid is raised
+    with that message, even for an accepted exit code. If the process fails with the exit code given in `conflict`,
+    Conflict is raised instead of Invalid.
     """
     assert process.stderr is not None, "stderr is a pipe"
     last, reason = deque[bytes](maxlen=3), ""

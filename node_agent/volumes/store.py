@@ -30,8 +30,8 @@ _RECORD = "volume.json"
 _MARKER = "filling"
 """Marker file that exists while the image's content is copied in. If it is found later, the copy is repeated."""
 _ORIGIN = "origin"
-"""File that records the task and mount path of an anonymous volume. Its mtime is the time when the volume was
-ready for its container.
+"""The name of a file that records the task for which an anonymous volume was created, and the path at which the volume
+is mounted. The file's mtime is the time when the volume was ready for its container.
 """
 
 
@@ -93,10 +93,13 @@ class VolumeStore:
         return []
 
     def create(self, volume: LocalVolume, *, change: bool = False) -> LocalVolume:
-        """Create a volume, or return the existing one.
+        """Create a volume, or return the existing one with that name.
 
-        With `change`, an existing volume takes the new options; running containers keep the mount made with the old
-        ones. The metadata file is written last, so a volume directory without that file was never used.
+        With `change`, an existing volume's driver options are replaced with those of `volume`. Containers that are
+        already running keep the mount that was made with the old options.
+
+        A new volume's metadata file is written last, so a volume directory without that file is left from an
+        interrupted creation and was never used.
         """
         with suppress(NotFound):
             known = self.get(volume.name)

@@ -29,8 +29,10 @@ log = logging.getLogger(__name__)
 MAX_AGE = 7 * 86_400.0
 MAX_ENTRIES = 200
 MAX_SHARE = 0.2
-"""The fraction of the disk that the trash may use. A single entry that is larger than this is still kept, as long as
-the disk has enough free space and no other node had the same data.
+"""The fraction of the disk that the volume trash may use.
+
+A single trashed volume that exceeds this limit is still kept, unless the disk is short of space or another node had the
+same data when the volume was trashed.
 """
 MIN_FREE_SHARE = 0.15
 """The disk is short of space when less than this share is free."""

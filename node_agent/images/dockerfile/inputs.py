@@ -27,8 +27,10 @@ class BaseImage:
     """The configuration that a stage inherits from an image."""
 
     id: str = "scratch"
-    """The id of the image to build on: the base image without the volumes and ONBUILD triggers that are listed in
-    `volumes` and `triggers`. The translator applies those itself, at the right place in the Dockerfile.
+    """The id of the image that buildah builds on: the base image with its VOLUME and ONBUILD settings removed.
+
+    The removed settings are listed in the fields `volumes` and `triggers`. The Dockerfile translator adds them back as
+    instructions, at the right place in the Dockerfile that it generates for buildah.
     """
     working_dir: str = ""
     user: str = ""

@@ -40,8 +40,8 @@ class Translation:
     incomplete translation, `stages` ends where the translator stopped.
     """
     heading: str = ""
-    """Set if this Dockerfile builds only the rest of a stage whose first steps were cached: the prefix of that stage's
-    steps in the build output, such as `[1/2] `.
+    """The prefix to print before each step in the build output, such as `[1/2] ` for the first of two stages. It is set
+    only if this Dockerfile builds the remaining steps of a single stage, whose first steps came from the cache.
     """
     skipped: int = 0
     """If this Dockerfile builds only the rest of a stage, the number of the user's steps that come before that rest."""

@@ -73,12 +73,13 @@ class Stage:
         return expand(word, self.variables, self.escape)
 
     def quote(self, value: str) -> str:
-        """Quote `value` as a Dockerfile word that buildah expands to exactly `value`. Different values give different
-        words, because buildah uses the instruction's text as its cache key.
+        """Quote `value` for use in a Dockerfile instruction, so that buildah expands the quoted text to exactly
+        `value`. Different values must give different text, because buildah uses the instruction's text as its cache
+        key.
 
-        A Dockerfile word cannot contain a line break, so multi-line text is written as a reference to the variable that
-        it came from. To make such a word depend on the value, `${PYSWARM_<digest of the value>}` is appended; that
-        variable is unset and expands to nothing.
+        An instruction cannot contain a line break, so a multi-line value is written as a reference to the ARG or ENV
+        variable that holds it. That reference stays the same when the value changes, so `${PYSWARM_<digest of the
+        value>}` is appended. No such variable is set, so this suffix changes the cache key but expands to nothing.
         """
         if "\n" not in value:
             return shlex.quote(value)

@@ -1,7 +1,8 @@
-"""Translate a Dockerfile stage by stage.
+"""Translate a user's Dockerfile, stage by stage, into the Dockerfile that buildah builds.
 
-buildah looks up a step in its cache by the step's text, before it expands variables. So every variable outside of RUN
-is expanded here, and buildah sees only literal values.
+buildah looks up a step in its cache by the step's text, before it expands variables, so it would miss a change in a
+variable's value. To prevent that, this module expands the variables in every instruction except RUN, and buildah sees
+only literal values.
 """
 
 from __future__ import annotations
@@ -187,9 +188,12 @@ class _Translator:
         return reference, require(self._inputs.digests, Contents(reference, stage=True))
 
     def _finish(self, stage: Stage) -> None:
-        """Add the deferred instructions (VOLUME, EXPOSE, ONBUILD) and the request's labels to the last stage.
+        """Append the VOLUME, EXPOSE and ONBUILD instructions that the translator held back, and the build request's
+        labels, to the end of the last stage.
 
-        buildah 1.28 discards what RUN writes below a VOLUME. It also forgets `--label` if the last step is cached."""
+        VOLUME is moved to the end because buildah 1.28 discards what a later RUN writes below a volume. The labels
+        become a LABEL instruction because that version ignores `--label` if the last step is cached.
+        """
         final_steps = (
             [f"VOLUME {json.dumps([stage.quote(path) for path in stage.volumes])}"] if stage.volumes else []
         )
@@ -265,8 +269,11 @@ class _Translator:
         return f"ARG {name}={stage.quote(value)}"
 
     def _copy(self, instruction: Instruction, stage: Stage) -> Iterator[str]:
-        """Translate COPY or ADD. `--link` is dropped, since it changes only how layers are cached. Here-documents are
-        copied from the additional context CONTEXT."""
+        """Translate a COPY or ADD instruction for buildah.
+
+        `--link` is dropped, since it changes only how layers are cached. A here-document (`COPY <<EOF`) becomes a file
+        in an additional build context, and is copied from there.
+        """
         flags = [stage.expand(flag) for flag in instruction.flags if flag.partition("=")[0] != "--link"]
         flags = [
             f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
@@ -362,8 +369,12 @@ def _assignments(instruction: Instruction, stage: Stage) -> str:
 
 
 def _workdir(instruction: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
-    """Translate WORKDIR. buildah creates the directory only in the next step that makes a layer, and not always with
-    the current user as its owner. Where that matters, an added COPY of an empty directory creates it."""
+    """Translate a WORKDIR instruction for buildah.
+
+    buildah creates the directory only when a later step makes a layer, and does not always make the current USER its
+    owner. So if that user is not root, or the next instruction may not create the directory, this adds a COPY of an
+    empty directory to create it.
+    """
     path = posixpath.join(stage.working_dir, stage.expand(instruction.rest))
     stage.working_dir = "/" + posixpath.normpath(path).lstrip("/")
     yield f"WORKDIR {stage.quote(stage.working_dir)}"

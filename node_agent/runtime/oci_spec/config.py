@@ -1,6 +1,7 @@
-"""Assembles a container's OCI configuration from the sections that the other modules of this package build. The `linux`
-section is built here, apart from its devices and resources. So is the `root` section, which can make a read-only root
-file system (`read_only`).
+"""Assembles a container's OCI configuration (config.json).
+
+Other modules of this package build most of the sections. This module builds the `root` section, which makes the root
+file system read-only for `read_only: true`, and the `linux` section except for its devices and resources.
 """
 
 from __future__ import annotations
@@ -60,10 +61,12 @@ def build(
     host: Host | None = None,
     devices: Mapping[str, Sequence[DeviceNode]] | None = None,
 ) -> Bundle:
-    """Build the configuration of a task's container.
+    """Build the OCI configuration of a task's container.
 
-    `devices` maps each of `device_paths(launch)` to the devices found there (several for a directory, none if it does
-    not exist). Raises Invalid, naming the field, for an option that cannot be satisfied."""
+    `devices` maps each host path from `device_paths(launch)` to the device nodes found at that path: several for a
+    directory, and none for a missing path. If an option of the task cannot be satisfied, raises Invalid with the name
+    of that option.
+    """
     context = Context(launch, cgroup, host or Host(), devices or {})
     spec = launch.task.spec.container
     _refuse_unsupported(spec, launch.joined)
