@@ -87,8 +87,8 @@ def _make_directories(config: NodeConfig) -> None:
 def _write_initial_files(
     config: NodeConfig, cluster: Cluster, pair: pki.KeyPair, records: list[Object], sealer: Sealer
 ) -> None:
-    """Write the node's certificates and key, the cluster's initial records, and the node configuration. The
-    configuration comes last, because it activates the other files."""
+    """Write the node's certificates and key, the cluster's initial records, and the node's configuration file. The
+    configuration file is written last, because the other files are used only once it exists."""
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)
@@ -125,10 +125,11 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
 
 
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
-    """Create a new root CA and a certificate for this manager if its current certificate is no longer trusted: the root
-    has expired or cannot sign, or the certificate has expired. The root's key stays on the tmpfs until the manager
-    starts as the only manager and writes it to the store (`store_new_root`). Raises Fatal if the node's key is
-    locked."""
+    """Create a new root CA, and a certificate from it for this manager, if the manager's current certificate is no
+    longer trusted. That is the case if the certificate has expired, or if the old root CA has expired or cannot sign.
+
+    The new root's key is kept in a file on the tmpfs. When the manager next starts, as the cluster's only manager,
+    `store_new_root` writes the key to the store. Raises Fatal if the node's key is locked (autolock)."""
     force_marker = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
     if not force_marker.exists() and not tls_check.handshake_error(own, config.cert("ca.pem")):
@@ -144,8 +145,8 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
 
 
 async def store_new_root(config: NodeConfig, store: Records, sealer: Sealer, clock: Clock) -> None:
-    """Write the root from `replace_lost_root` to the store, if there is one. This invalidates the certificates of all
-    other nodes, which must join again."""
+    """If `replace_lost_root` has created a new root CA, write that CA to the store. This invalidates the certificates
+    of all other nodes, which must join the cluster again."""
     try:
         text = (config.run / NEW_ROOT).read_bytes()
     except FileNotFoundError:

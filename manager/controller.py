@@ -264,9 +264,11 @@ class Controller:
         self._succeeded(accepted)
 
     def _time(self) -> float:
-        """Return the current time for this iteration of the control loop. Backward steps of the system clock up to
-        `CLOCK_TOLERANCE` are hidden: the previous time is returned. After a larger step, the earlier time is accepted
-        and every object is reconciled again, because timers and stored timestamps are now in the future."""
+        """Return the current time for this iteration of the control loop.
+
+        If the system clock was set back by at most `CLOCK_TOLERANCE` seconds, the previous iteration's time is
+        returned, so that time does not run backwards. If it was set back further, the clock's new time is returned.
+        Every object is then reconciled again, because timers and stored timestamps now lie in the future."""
         now, running = self._clock.now(), self._clock.monotonic()
         gone = now - self._latest
         if gone < -CLOCK_TOLERANCE:
@@ -303,9 +305,12 @@ class Controller:
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
-        """Roll back the uncommitted changes after a commit failed, and fail or requeue the `accepted` requests. If the
-        changes were split into several transactions and the first one was committed, the requests succeed instead,
-        because all of their own changes were in that transaction."""
+        """Handle a failed commit: roll back the uncommitted changes, and fail or requeue the requests that the commit
+        included (`accepted`).
+
+        A large commit is split into several store transactions. The first one holds all changes that the requests made
+        themselves, and the others hold only changes by reconcilers. If the first transaction was written, the requests
+        therefore succeed."""
         self.state.rollback()
         self._reload_needed = True
         log.warning("could not commit the control loop's changes to the store: %s", error)
@@ -409,8 +414,8 @@ _Final = Mapping[tuple[Kind, str], Object]
 
 
 def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
-    """Return the committed form of the objects that were staged without any real change. Nothing was written for them,
-    so they keep their version number."""
+    """Return the stored versions of the objects that were staged for writing but turned out to be unchanged. The commit
+    skips such objects, so they keep their version number."""
     return [
         before
         for kind, id, before, after in staged
@@ -463,6 +468,6 @@ def _fail(request: _Request[Any], error: Exception) -> None:
 
 
 def _one_manager(view: View) -> bool:
-    """Return whether the cluster has exactly one manager, so that no other etcd member can be joining. The leader
-    always records a node as a manager before adding it to etcd."""
+    """Return whether the cluster state lists exactly one manager. If so, no other member can be in the middle of
+    joining etcd, because the leader always records a node as a manager before adding it to etcd."""
     return sum("manager" in (n.role, n.spec.role) or n.manager_status is not None for n in view.nodes()) == 1

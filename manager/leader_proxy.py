@@ -67,8 +67,11 @@ class LeaderProxy:
         info: ManagerInfo | None = None,
         etcd_failure: Callable[[], str] = str,
     ) -> None:
-        """`info` describes this manager, for calls that refer to the manager that received them. `etcd_failure` returns
-        why this manager cannot take part in Raft, or ""."""
+        """Create the proxy for the gRPC service named `service`.
+
+        `info` describes this manager. When a call is forwarded to the leader, it is used to keep "this node" meaning
+        this manager, in the request and in the response. The callback `etcd_failure` returns why this manager cannot
+        take part in Raft, or ""."""
         self._connect = connect
         self._etcd_failure = etcd_failure
         self._info = info

@@ -83,8 +83,8 @@ class Manager:
     def __init__(
         self, config: NodeConfig, vault: Vault, sealer: Sealer, etcd: EtcdProcess | None = None
     ) -> None:
-        """`sealer` encrypts the data in the store. `vault` holds its keys, and is already unlocked. `etcd` is given if
-        that process is already running, because this manager has just joined."""
+        """`sealer` encrypts the data in the store. `vault` holds the encryption keys, and is already unlocked. Pass
+        `etcd` if the etcd child process is already running, as it is when this manager has just joined the cluster."""
         self._config = config
         self._clock = SystemClock()
         self._vault = vault
@@ -197,8 +197,8 @@ class Manager:
             log.warning("%s", error)
 
     async def _watch_membership(self) -> None:
-        """Keep checking that this manager is still a Raft member, and raise MemberRemoved if not. Its own etcd may
-        never be notified of the removal."""
+        """Keep checking that this manager is still a Raft member, and raise MemberRemoved if not. The check is needed
+        because the other managers can remove this one without its local etcd ever learning of it."""
         config = self._config
         await joining.watch_membership(
             self._etcd.config, lambda: node_tls(config), manager_caller(config), lambda: has_others(config)
@@ -226,8 +226,11 @@ class Manager:
         return [local, vault, api, join]
 
     def _identify(self, context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-        """Identify the caller. A demoted manager is treated as a worker, whatever its certificate says, and the calls
-        that it forwards are refused so that its clients use another manager."""
+        """Identify the caller of a gRPC call by its TLS certificate.
+
+        A node that was demoted from manager may still present its revoked manager certificate; it is treated as a
+        worker. If such a node forwards a client's call, the call is refused, so that the client switches to another
+        manager."""
         peer = identify_tls(context)
         if not peer.serial or peer.serial not in self._revoked:
             return peer
@@ -321,8 +324,10 @@ class Manager:
             proxy.reconnect()
 
     async def _restart_etcd(self) -> None:
-        """Restart etcd so that it reloads the trusted roots. Managers restart one at a time, when all are up, to keep
-        the quorum; if there is no quorum to keep, etcd is restarted immediately."""
+        """Restart this manager's etcd so that it reloads the trusted root CA certificates.
+
+        To keep the quorum, managers take turns, and each waits for all managers to be up before it restarts. If this is
+        the only manager, or the quorum is already lost, etcd is restarted immediately."""
         if not other_managers(self._config) or not await self._store.client.has_leader(
             self._etcd.config.local_endpoint
         ):

@@ -84,9 +84,12 @@ class Timers:
         self._at: dict[tuple[int, Key], float] = {}
 
     def replace(self, index: int, reconciled: Iterable[Key], plan: Plan) -> None:
-        """Update the timers of the reconciler at `index` from its plan. For a work key in `reconciled`, the time in
-        `plan.wake` replaces the timer; if the plan has none, the timer is cancelled. For any other work key, the plan
-        can only set a new timer or bring one forward."""
+        """Update the timers of the reconciler number `index` from the `plan` that it has just returned. A timer is the
+        time at which a work key (one item to reconcile) is reconciled again, and `plan.wake` has the requested times.
+
+        For a key that the reconciler has just handled (`reconciled`), the requested time replaces the timer; if there
+        is no requested time, the timer is cancelled. For any other key, the plan can only set a new timer or make an
+        existing one earlier."""
         answered = set(reconciled)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)

@@ -256,8 +256,8 @@ class Allocator:
     # --------------------------------------------------------------------------------------------- services
 
     def _release(self, work: _Round, service: Service) -> None:
-        """Release the ports and virtual IPs that the spec no longer requests. This runs before any allocation, so that
-        a port can move between services in one transaction."""
+        """Release the ports and virtual IPs that the service's spec no longer requests. The allocator releases before
+        it allocates anything, so that one service can take over another's port in the same transaction."""
         endpoint = service.endpoint
         if endpoint is None:
             self._blocked.pop(service.id, None)
@@ -403,8 +403,9 @@ class Allocator:
                 self.ledger.assume("task", allocated)
 
     def _reconnect_standalone(self, work: _Round, service: Service) -> None:
-        """Allocate addresses for a running standalone container on the networks that it was newly connected to. If that
-        fails the task is unchanged, and the error is reported to the client that asked."""
+        """Allocate addresses for a running standalone container (`docker run`) on the networks that it was newly
+        connected to. If an address cannot be allocated, the container's task is left unchanged. The client that
+        requested the connection then gets the error."""
         requests = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
             if not is_standalone(task) or is_new(task) or not holds_addresses(task):

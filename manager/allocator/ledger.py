@@ -106,8 +106,10 @@ class Ledger:
             self._add(("task", task.id), claims_of(task))
 
     def sync(self, view: View) -> None:
-        """Update the cache from `view`. All changed objects are removed before any is added again, so an address that
-        moved between objects ends up with its new owner in any order."""
+        """Update the cache for the objects that were marked as changed, reading them from `view`.
+
+        The old entries of all these objects are removed before any new entry is added. An address that moved from one
+        object to another therefore ends up with its new owner, whichever of the two is processed first."""
         if self._view is not view:
             self.rebuild(view)
             return
@@ -118,8 +120,8 @@ class Ledger:
             self._add((kind, id), claims_of(view.get(kind, id)))
 
     def assume(self, kind: Kind, obj: Object) -> None:
-        """Record the claims of an object that the allocator is about to write, before it is committed. The next `sync`
-        checks the entry against the stored state."""
+        """Record in the cache which addresses, ports and VXLAN ids `obj` owns, although the allocator has not committed
+        the object yet. The next `sync` corrects this entry if the cluster state turns out to differ."""
         owner = (kind, obj.id)
         self.release(owner)
         self._remove(owner)

@@ -118,9 +118,10 @@ def _check_ingress(view: View, spec: NetworkSpec) -> None:
 
 
 class SubnetAllocator:
-    """Chooses subnets and network identifiers round-robin, so that a freed one is reused last.
+    """Chooses subnets and VXLAN network identifiers round-robin, so that a freed one is reused last.
 
-    Its position is only a cache: after a restart it continues after the highest one in use."""
+    The round-robin position is kept only in memory. After a restart, allocation continues after the highest subnet or
+    identifier in use."""
 
     def __init__(self, exclude: Sequence[str] = ()) -> None:
         self._exclude = tuple(exclude)
@@ -194,9 +195,10 @@ class SubnetAllocator:
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
-        """Choose a free subnet with the prefix length `prefix` from the address pools in `sources`. A nonzero `wide` is
-        a shorter prefix length that requests a larger subnet; the subnet is enlarged to at most an eighth of its
-        pool."""
+        """Choose a free subnet with the prefix length `prefix` from the address pools in `sources`.
+
+        To request a larger subnet, pass its prefix length as `wide`. The subnet is then enlarged to that size, but not
+        beyond an eighth of the address pool."""
         for text in sources:
             source = ipaddress.ip_network(text, strict=False)
             if source.version != version:

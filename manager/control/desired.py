@@ -184,9 +184,11 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
 def _with_new_spec(
     tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
 ) -> Service:
-    """Give the service a new spec, and keep the current one as `previous_spec` for a rollback. If the update to the
-    current spec has not completed, `previous_spec` is left alone, so that it remains the last spec that worked. With
-    `rollback`, the current and previous specs are always swapped."""
+    """Give the service a new spec, and save the outgoing spec as `previous_spec` for a later rollback.
+
+    If the update to the outgoing spec never completed, `previous_spec` is left alone, so that it remains the last spec
+    that worked. To roll back, pass the rollback's update status as `rollback`; the outgoing spec is then always
+    saved."""
     changed = replace(
         service,
         spec=spec,
@@ -212,9 +214,11 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
 
 
 def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that it is based on.
-    The client cannot supply them, because it cannot read them. They are copied only if the job and the service are in
-    the same stack, so that a user gets no credentials from a service that they may not update."""
+    """Return the spec of a one-off job (`stack run`) with the registry credentials of the service that the job is based
+    on. The client cannot supply these credentials, because clients cannot read them back from a service.
+
+    The credentials are copied only if the job and the service are in the same stack. Otherwise a user could obtain the
+    credentials of a service that the user has no permission to update."""
     service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
     own = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
     return with_login(spec, service if own else None)
@@ -229,8 +233,11 @@ def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
 
 
 def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus | None:
-    """Return a job's status after its spec was updated. An updated job runs again. A cron job runs immediately only if
-    the update is forced, and a changed schedule applies only to times after the change."""
+    """Return the `JobStatus` that a job should have once its spec is updated to `spec`, or None if the service is not a
+    job.
+
+    An update makes a job without a schedule run again. A cron job runs immediately only if the update is forced. If the
+    update changes the cron schedule, times in the new schedule that have already passed are not caught up."""
     job, before, after = service.job_status, service.spec.cron, spec.cron
     if job is None:
         return None

@@ -247,8 +247,9 @@ def user_events(entry: Commit) -> list[EventMessage]:
 
 
 def event_of(changed: Changed, revision: int, time: float, brief: View | None = None) -> EventMessage:
-    """Convert a committed change to an event. Pass the cluster state as `brief` to leave out the large fields that the
-    client can look up itself."""
+    """Convert a committed change to an event that includes the changed object. If `brief` (a view of the cluster state)
+    is given, large fields that the client can look up itself are left out of that object: a config's data, and a task's
+    spec if it is the current spec of its service."""
     action = "create" if changed.before is None else "remove" if changed.after is None else "update"
     obj = changed.obj
     return EventMessage(

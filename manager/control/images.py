@@ -37,8 +37,11 @@ Key = tuple[str, str]
 
 
 class Images:
-    """Resolves image names to digests by asking the nodes' agents. It reads the cluster state without first confirming
-    that this manager is still the leader. That is safe, because the commit that follows a lookup fails if it is not."""
+    """Resolves image names to digests by asking the nodes' agents.
+
+    Its methods read the cluster state without first confirming that this manager is still the leader, so they could see
+    stale data. That is safe: the digests take effect only through a later write to the store, and a former leader's
+    writes fail."""
 
     def __init__(self, controller: Controller, command: Command) -> None:
         self._controller = controller
@@ -119,8 +122,9 @@ class Images:
             )
 
     async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
-        """Return whether any node has the image locally, or one of the service's nodes finds it in the registry. The
-        leader's own node may be unable to reach that registry."""
+        """Return whether any ready node has the image locally, or one of the nodes `node_ids` (which run the service)
+        finds it in the registry. This is the fallback after the image lookup on the leader's node has failed, since
+        that node may be the only one that cannot reach the registry."""
         image, auth = key
         nodes = await self._controller.read(_ready)
         answers = await asyncio.gather(
@@ -144,9 +148,11 @@ class Images:
         return await self._ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
     async def _builds(self, image: str) -> list[Resolved]:
-        """Ask each manager's node whether it has built an image of this name, since users build on whichever manager
-        they are connected to. Returns [] if there is only one manager, because `_resolve` asks the leader's node
-        anyway."""
+        """Ask each manager's node whether it has built an image of this name, and return the answers of those that
+        have. Any of them may have, because a build runs on whichever manager the user is connected to.
+
+        Returns [] if there is only one manager. That manager is the leader, and the caller (`_resolve`) asks the
+        leader's node anyway."""
 
         def managers(view: View) -> list[str]:
             return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
@@ -231,8 +237,9 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
-    """Return the spec with its image marked as locally built, if the image is one of `built`. An image whose name has a
-    registry or a namespace is not marked, because it may have been pushed."""
+    """Return the spec with `built_image` set if its image is one of the images that this deploy has `built`. That field
+    records that no registry has the image. It is not set if the image's name includes a registry or a namespace,
+    because such an image may have been pushed."""
     image = spec.task.container.image
     return (
         replace(spec, task=replace(spec.task, built_image=image))
@@ -253,8 +260,9 @@ def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
 
 
 def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
-    """Return the spec with the platforms that its image supports. If the image is unchanged, the service keeps its
-    existing platforms and its `built_image`."""
+    """Return the spec with its image's supported platforms set to `names` (such as "linux/amd64"). If the existing
+    `service` already uses the same image, `names` is ignored: the platforms and the `built_image` field are copied from
+    that service."""
     built = spec.task.built_image
     if service is not None and service.spec.task.container.image == spec.task.container.image:
         platforms, built = service.spec.task.placement.image_platforms, service.spec.task.built_image

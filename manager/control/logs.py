@@ -143,8 +143,10 @@ class Source:
         lines: asyncio.Queue[LogMessage | None],
         readers: Background,
     ) -> None:
-        """Start reading each task's logs once the task is starting. A node that is asked earlier would return no lines
-        and close the stream. Ends the stream when this manager is no longer the leader."""
+        """Watch the selected tasks, and start reading each task's logs once the task has reached the state STARTING.
+        Before that state, the task's node would return no lines and close its log stream.
+
+        Ends the client's stream when this manager is no longer the leader."""
         visible: set[str] = set()
         while True:
             await changed.wait()

@@ -57,8 +57,9 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _held_back(retry: Task, now: float) -> bool:
-    """Return whether a replacement task cannot start yet: it is in its restart delay, or it fits on no node because the
-    failed update kept the old task running."""
+    """Return whether `retry`, the task that replaces a failed task, cannot start yet. Either its restart delay is not
+    over, or it belongs to a failed update and fits on no node, because the task from before the update still runs and
+    holds the resources."""
     return retry.not_before > now or (retry.rollout == "failed" and fits_nowhere(retry))
 
 

@@ -314,9 +314,11 @@ class Control:
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Pin the specs' images to digests (see `Images.pinned`). The registry lookup uses the existing services'
-        credentials, so it is skipped unless the caller is an operator of all of these services. A request from any
-        other caller is refused later anyway."""
+        """Pin the specs' images to digests (see `Images.pinned`).
+
+        If a spec updates an existing service, the registry lookup uses that service's stored credentials. The lookup is
+        therefore skipped unless the caller has the operator role for all of these existing services. Skipping does no
+        harm, because such a caller's request fails authorization later anyway."""
 
         def caller_owns_all(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
@@ -454,8 +456,9 @@ class Control:
     async def _pinned_for_deploy(
         self, peer: Peer, request: DeployRequest
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Pin the stack's images to digests. An image that was just built is always pinned, because other nodes would
-        otherwise look for it in a registry."""
+        """Pin the stack's images to digests, as the request's `resolve_image` option specifies. An image that this
+        deploy has just built is pinned regardless of that option, because without a digest other nodes would look for
+        the image in a registry."""
         services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
             return await self._pinned(peer, services, "always", keep=True)

@@ -249,8 +249,9 @@ def _one_off_jobs(view: View) -> set[str]:
 
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
-    """Return the names of all versions of the deploy's secrets or configs. Old versions are garbage-collected once no
-    service, previous spec or task needs them (`manager.orchestrator.config_gc`)."""
+    """Return the names of the secrets or configs (`kind`) that pruning the stack must keep: all versions, old and new,
+    of those that this deploy defines. `manager.orchestrator.config_gc` deletes the old versions later, once no service,
+    previous spec or task needs them."""
     found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
@@ -302,8 +303,9 @@ def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpe
 
 
 def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> ServiceSpec:
-    """Return the service spec with its secrets and configs pointing to the versions that this deploy chose. The file
-    names in the container stay as the user wrote them."""
+    """Return the service spec with its secrets and configs renamed to the versions that this deploy uses. Each content
+    of a secret or config is a separate object (a version), and `names` maps the kind and the name that the user wrote
+    to that object's name. The file names inside the container do not change."""
 
     def rename(kind: Kind, files: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(

@@ -181,8 +181,8 @@ def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
 
 
 def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
-    """Return deploy warnings about volumes: a service must wait for the node that has its volume, several tasks share
-    one volume, or each node gets a separate volume."""
+    """Return deploy warnings about the services' volumes. There is a warning if a service must wait for the node that
+    has its volume, if several tasks share one volume, or if each node gets a separate volume."""
     return [
         note
         for service in services
@@ -221,9 +221,9 @@ def _note(view: View, service: Service, mount: Mount) -> str:
 
 
 def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
-    """Return deploy warnings for volumes that have replication or backups. A warning is given if other volumes of the
-    same consistency group lack that protection, or if the service will be paused for a long time whenever the volume is
-    copied."""
+    """Return deploy warnings for volumes that have replication or backups. There is a warning if other volumes of the
+    same consistency group (volumes that services use together) are not replicated or backed up as well. There is also
+    one if a service will be paused for a long time whenever its volume is copied."""
     found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
     notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
     return list(dict.fromkeys(notes))

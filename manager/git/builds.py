@@ -39,8 +39,9 @@ def confined(view: View, command: NodeCommand) -> NodeCommand:
 
 
 def _refuse_privileged_image(view: View, stack: str, tag: str) -> None:
-    """Raise PermissionDenied if the build would replace the image of another stack's privileged service. That service
-    would run the repository's code with access to its node after its next deploy."""
+    """Raise PermissionDenied if building the image `tag` from this stack's git repository would replace the image of a
+    privileged service in another stack. After its next deploy, that service would run the repository's code with
+    privileged access to a node."""
     name = _full_name(tag)
     for service in view.services():
         task = service.spec.task

@@ -180,8 +180,8 @@ class GitFollower:
 
     @asynccontextmanager
     async def _directory(self, stack: str) -> AsyncGenerator[Path]:
-        """Yield an empty directory for a checkout. A stack always gets the same path, so that the node can reuse
-        its copy of the build context."""
+        """Yield an empty directory in which to check out the stack's repository. A stack always gets the same path, so
+        that the node that builds its images can reuse the build context that it cached for that path."""
         self._workspace.checkouts.mkdir(mode=0o700, parents=True, exist_ok=True)
         directory = self._workspace.checkouts / hashlib.sha256(stack.encode()).hexdigest()[:24]
         await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
@@ -244,16 +244,19 @@ def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
 
 
 def _start_attempt(commit: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Record that a deploy of the fetched commit is starting. Nothing starts if, during the fetch, the commit was
-    deployed or automatic deploys were paused, unless a user has requested this deploy."""
+    """Return the stack's `GitSource` record, marked as starting a deploy of `commit`, which has just been fetched.
+
+    The record is marked as idle instead if that commit was already deployed, or automatic deploys were paused, while
+    the fetch ran. A deploy that a user has explicitly requested starts in any case."""
     if not source.requested and (commit == source.commit or not sources.following(source)):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 
 
 def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Store the error of a failed poll of the repository. If a user has requested a deploy, the request is kept for the
-    next poll, or dropped if the stack has no automatic deploys."""
+    """Return the stack's `GitSource` record with the error of a failed poll of its repository. If a user has requested
+    a deploy and the stack has automatic deploys, the request stays pending for the next poll. Without automatic
+    deploys, the request is dropped."""
     return replace(
         sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
     )

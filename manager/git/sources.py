@@ -22,8 +22,10 @@ def following(source: GitSource) -> bool:
 
 
 def may_start(view: View, source: GitSource) -> bool:
-    """Return whether to look for a commit to deploy. Polling pauses while a revision is rolling out or back. A deploy
-    that a user has requested waits only for running `pre_deploy` commands."""
+    """Return whether the stack's git repository may be polled now for a commit to deploy.
+
+    Automatic polling pauses while a deploy or rollback of the stack is in progress. If a user has requested a deploy,
+    the poll is delayed only while an earlier deploy is running its `pre_deploy` commands."""
     revisions = view.revisions(source.id)
     if source.requested:
         return not any(each.state == "pre_deploy" for each in revisions)
@@ -31,8 +33,9 @@ def may_start(view: View, source: GitSource) -> bool:
 
 
 def idle(source: GitSource) -> GitSource:
-    """Return the `GitSource` record with any pending or running deploy cancelled. If a child process is still building
-    that commit, the leader will refuse its deploy request."""
+    """Return the `GitSource` record with any requested or running deploy from git cancelled. The child process that
+    runs such a deploy may still be building its images; when it then submits the stack, the leader refuses the
+    request."""
     return replace(source, requested=False, attempt="", preparing="")
 
 
@@ -59,8 +62,8 @@ def credentials(view: View, builder: Builder, source: GitSource, now: float) -> 
 
 
 def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
-    """Deploy the commit that the stack's `GitSource` is preparing, and record it as deployed in the same transaction. A
-    commit is therefore deployed only once, even if the leader fails."""
+    """Deploy a stack from the git commit that its `GitSource` record names in `preparing`. The same store transaction
+    records that commit as deployed, so a commit is deployed only once, even if the leader fails."""
     source = tx.view.get(GitSource, request.stack)
     if source is None or source.attempt != request.release.git_attempt:
         raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")

@@ -1,5 +1,5 @@
-"""The queue of unsent messages of each notification channel. The transaction that queues a message also marks the
-deploy or problem as reported."""
+"""The queue of unsent messages of each notification channel. A message is about a deploy or a problem in the cluster.
+The store transaction that queues the message also marks that deploy or problem as reported."""
 
 from __future__ import annotations
 

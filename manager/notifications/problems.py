@@ -43,8 +43,8 @@ class Problem:
     key: str
     """Identifies the problem for as long as it lasts."""
     notice: Notice | None = None
-    """The notification to send. None if it is unclear whether the problem exists right now; no incident is then opened,
-    and an open one is not resolved."""
+    """The notification to send about this problem, or None if it is unclear whether the problem exists right now. With
+    None, the problem is reported neither as new nor as resolved."""
     log_task_id: str = ""
     """The id of a task whose last log lines belong in the message."""
 

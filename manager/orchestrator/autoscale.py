@@ -183,10 +183,10 @@ def _ratio(ratios: list[float | None]) -> float | None:
 
 
 def _remember(status: AutoscaleStatus, recommended: int, now: float, window: float) -> AutoscaleStatus:
-    """Record the recommended replica count if it has changed, and drop recommendations that ended before the cooldown
-    window.
+    """Return `status` with the `recommended` replica count added to its history of recommendations.
 
-    Each entry is valid from its time until the next entry's, so an unchanged recommendation causes no write."""
+    Each entry in the history applies from its own time until the next entry's, so an unchanged count needs no new entry
+    and causes no write. Entries that stopped applying more than `window` seconds ago (the cooldown) are dropped."""
     at, replicas = list(status.at), list(status.replicas)
     if not replicas or replicas[-1] != recommended:
         at.append(now)

@@ -98,8 +98,8 @@ def _service(service: Service, shift: _Shift) -> Service:
 
 
 def _task(task: Task, shift: _Shift) -> Task:
-    """Return the task with its timestamps corrected by the function `shift`. Its remaining restart delay stays the same
-    as when the task was written."""
+    """Return the task with its timestamps corrected by the function `shift`. The end of its restart delay
+    (`not_before`) is shifted too, so the task waits as long as it still had to when its record was last written."""
     status = replace(
         task.status,
         timestamp=shift(task.status.timestamp),

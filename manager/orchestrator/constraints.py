@@ -95,9 +95,11 @@ class ConstraintEnforcer:
 
 
 def _constraints_changed(before: Service, after: Service) -> bool:
-    """Return whether the service's tasks must be checked against its placement constraints again. That is the case if
-    the placement has changed, or if the state of the service's update has: during an update, old tasks may stay under
-    their old constraints."""
+    """Return whether, after this change to a service, its tasks must be checked against its placement constraints
+    again.
+
+    They must if the placement settings have changed. They also must if the state of the service's rolling update has
+    changed, because old tasks may violate the new constraints while an update is under way."""
     previous, current = before.update_status, after.update_status
     ended = (previous.state if previous is not None else "") != (current.state if current is not None else "")
     return ended or before.spec.task.placement != after.spec.task.placement
@@ -247,16 +249,18 @@ def _meets_constraints(view: View, node: Node, task: Task, now: float) -> bool:
 
 
 def _rollout_pending(service: Service, now: float) -> bool:
-    """Return whether an update is moving, or is about to move, the service's tasks to its current spec. If there is no
-    such update, a task that violates the constraints does so because its node has changed."""
+    """Return whether a rolling update is replacing, or is about to replace, the service's tasks with tasks of its
+    current spec. If so, an old task that violates the new placement constraints is left for the update to replace. If
+    not, a violation means that the task's node has changed (its labels, say)."""
     if service.update_status is None:
         return service.meta.updated_at >= now
     return service.update_status.state in (*ACTIVE_UPDATE, *PAUSED_UPDATE)
 
 
 def _has_successor(view: View, service: Service, task: Task) -> bool:
-    """Return whether the task's slot (replica) already has a replacement task of the service's current spec. The old
-    task is kept until the replacement runs, and also if the replacement has failed."""
+    """Return whether the slot (replica) of the old task `task` already has a replacement task of the service's current
+    spec. If so, the caller does not evict `task` for violating the new placement constraints, so it keeps running while
+    the replacement starts, and also if the replacement has failed."""
     placement = service.spec.task.placement
     return any(
         other.spec.placement == placement and same_work(other, service.spec)

@@ -36,8 +36,9 @@ def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> b
 
 
 def suspend(context: ServiceContext, slot: Slot, successor: Task) -> None:
-    """Clear the replacement task's "waiting for the preflight check" reason. Called when stopping the old task would
-    not currently help the replacement to get a node."""
+    """Stop showing the replacement task `successor` as waiting for its preflight check, which is the check that must
+    pass before the old task is stopped to make room for it. An update calls this when stopping the old task would not
+    currently help `successor` to get a node, so that the check is not what it waits for."""
     if in_preflight(successor):
         context.put(slot, with_waiting(successor, None))
 

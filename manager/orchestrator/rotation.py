@@ -63,9 +63,10 @@ def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
 
 
 def settled(node: Node, root: str, wanted: str) -> bool:
-    """Return whether the node reports that its certificate was signed by the CA certificate `root` (whose key id is
-    `wanted`), and that it trusts `root`. On a manager, etcd must trust `root` too, or it would refuse the other
-    managers once the old root is dropped."""
+    """Return whether the node has fully switched to the root CA certificate `root`, whose key id is `wanted`.
+
+    The node must report that `root` signed its certificate, and that it trusts `root`. A manager's etcd must trust
+    `root` too; otherwise that etcd would refuse the other managers once the previous root CA is dropped."""
     description = node.description
     trusted = pki.trusts(description.root_ca, root) and (
         not description.store_roots or pki.trusts(description.store_roots, root)

@@ -203,11 +203,12 @@ def shut_down_exited(context: ServiceContext, slot: Slot) -> None:
 
 
 def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
-    """Stop the surplus tasks of a slot (replica) that has more than one.
+    """If a slot (one replica of a service) has several live tasks, stop those that are not needed.
 
-    The newest running task of the current spec is kept, along with any newer tasks that are still starting. If no task
-    of the current spec runs yet, one running task of an older spec may be kept too. During the canary phase, the oldest
-    running task is kept next to the canary task."""
+    The newest running task of the service's current spec is kept, along with any newer tasks that are still starting.
+    If no task of the current spec runs yet, one running task of an older spec may be kept too. During the canary phase
+    of an update, when the old and new versions run side by side, the oldest running task is kept as well as the new
+    version's task."""
     tasks = slot.live
     if len(tasks) < 2:
         return
@@ -388,9 +389,11 @@ def rollout_config(service: Service) -> UpdateConfig:
 
 
 def failed_rollout(context: ServiceContext, task: Task) -> bool:
-    """Return whether the task counts as a failure of an update: the update created it and it exited before the end of
-    the `monitor` period, or it is marked with `rollout="failed"`, as the retry of such a task is. A successful exit is
-    no failure if the service's restart policy does not restart completed tasks."""
+    """Return whether the task counts as a failure of a rolling update.
+
+    It does if the update created it and it exited before the end of the update's `monitor` period. A successful exit
+    counts only if the restart policy restarts completed tasks too (condition `any`). A task that is marked with
+    `rollout="failed"` always counts; the tasks that retry a failed one have this mark."""
     if task.rollout == "failed":
         return True
     if task.rollout not in ROLLED_OUT or task.status.state not in SELF_ENDED:

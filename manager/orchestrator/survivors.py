@@ -20,11 +20,12 @@ from pyswarm.status.tasks import age_order, is_job, iteration_of, live, of_servi
 
 
 def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> None:
-    """Undo the eviction of the `running` tasks of a node, and remove the successors that still wait for a node.
+    """Undo the eviction of the tasks that still run on a node that was down and has returned. `running` has their ids.
+    A task is kept only if no replacement for it has been assigned to a node, and its unassigned replacements are
+    removed.
 
-    The reconcilers run afterwards in the same commit. They stop a kept task again if the node has been drained, or a
-    constraint or a volume's home has changed in the meantime.
-    """
+    The reconcilers run afterwards in the same commit. They evict a kept task again if, in the meantime, the node was
+    drained, a placement constraint changed, or one of the task's volumes got another home node."""
     for task in sorted(tx.view.tasks_of_node(node_id), key=age_order):
         service = tx.view.get(Service, task.service_id)
         if task.id not in running or service is None or not _can_be_kept(tx.view, service, task, tx.now):
@@ -46,8 +47,10 @@ def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
 
 
 def _successors(view: View, task: Task) -> Iterator[Task]:
-    """Yield the tasks that were created to replace this one. A replacement that has ended or was told to stop is left
-    out if it never got a node, or if it was evicted from the same node as `task`."""
+    """Yield the tasks that were created to replace the evicted task `task`.
+
+    Two kinds of replacement are left out: those that exited or were told to stop before they were assigned to a node,
+    and those that were themselves evicted from the same node as `task`."""
     for other in view.tasks_of_slot(task):
         if other.id == task.id or other.meta.created_at < task.meta.created_at:
             continue

@@ -151,9 +151,11 @@ def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
 
 
 def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> UpdateStatus:
-    """Start an update of `total` slots (replicas), and return its status. If the `last` status is a completed rollback,
-    that rollback is reopened instead: the spec has not changed since, so these are slots that the rollback skipped
-    because they had no live task then."""
+    """Start a rolling update of `total` slots (replicas), and return its status.
+
+    `last` is the service's existing update status. If that is a completed rollback, the rollback is reopened instead of
+    starting an update. A spec change would have cleared the status, so the outdated slots must be ones that the
+    rollback skipped because they had no live task at the time."""
     status = UpdateStatus(state="updating", started_at=context.now, progressed_at=context.now, total=total)
     if last is None or last.state != "rollback_completed":
         return _write_reason(context, status, reason(Code.UPDATING))
@@ -162,8 +164,9 @@ def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> Up
 
 
 def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """Enter the update's canary phase if the service has canary settings, its old tasks serve its domains, and no new
-    task runs yet."""
+    """Enter the update's canary phase, in which a few new tasks get a share of the HTTP requests next to the old tasks.
+    The phase is entered only if the service has canary settings, its old tasks already serve requests for its
+    `domains`, and no task of the new spec runs yet."""
     service = context.service
     if service.spec.canary is None or service.previous_spec is None or not service.previous_spec.domains:
         return
@@ -184,9 +187,11 @@ def _canary_slots(
 def _can_resume(
     context: ServiceContext, slots: Sequence[Slot], paused_slots: Sequence[Slot], status: UpdateStatus
 ) -> bool:
-    """Return whether an update that was paused for lack of progress can resume. It can if one of its new tasks is now
-    prepared and waits only for the old task to stop. It also can if all of its new tasks are running, and either no
-    slot (replica) is left or the next one can be replaced."""
+    """Return whether an update that was paused for lack of progress can resume. It can in either of two cases:
+
+    - One of its new tasks is now ready to start, and waits only for the old task to stop.
+    - All of its new tasks so far are running, and either no outdated slot (replica) remains or at least one outdated
+      slot can now get its new task."""
     for slot in (*slots, *paused_slots):
         task = _in_flight(context, slot, status)
         if task is not None and _ready_to_switch(context, slot, task):
@@ -246,9 +251,11 @@ def _unfinished(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
-    """Return whether, at `time`, the task was an update's replacement whose outcome was still open: it had not exited,
-    and was still starting or within its `monitor` period. For a task of the service's previous spec or an older one,
-    that period counts as over, even if the new spec has a longer `monitor`."""
+    """Return whether `task` was created by an update to replace a running task, and at `time` had neither succeeded nor
+    failed yet. That is, it had not exited, and was either still starting or within the update's `monitor` period.
+
+    The `monitor` period applies only to tasks that are newer than the service's previous spec. An older task has
+    succeeded as soon as it runs, even if the new spec has a longer `monitor` period."""
     if task.rollout != "replacing" or (task.status.state in SELF_ENDED and ended_at(task) <= time):
         return False
     service, since = context.service, running_since(task)
@@ -496,19 +503,21 @@ def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
 
 
 def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
-    """Return whether the new task could not be retried if it failed: its node has been paused since the task was
-    scheduled, and no other node would accept a retry."""
+    """Return whether, if the update's new task `task` failed, another task could not be started in its place. That is
+    the case if its node has been set to availability `pause` since the task was scheduled, and no other node could run
+    such a task."""
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
     return not accepted and CapacityCheck(context).reason_after_stop(slot) is not None
 
 
 def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """In a stop-first update, stop each old task whose replacement is prepared. The replacement starts when the old
-    task has exited.
+    """In a stop-first update, stop each old task whose replacement is ready to start. The replacement starts when the
+    old task has exited.
 
-    If no node would accept a retry should the replacement fail (see `_irreplaceable`), the replacement is stopped
-    instead and the old task keeps running. The update then reports that it is waiting for a node."""
+    There is one exception: if the replacement failed, there might be no node on which to try again (see
+    `_irreplaceable`). To avoid that downtime, the replacement is stopped and the old task keeps running. The update
+    then reports that it is waiting for a node."""
     for slot in slots:
         task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
         if task is None:
@@ -536,14 +545,15 @@ def _record_exclusive_volume(context: ServiceContext) -> None:
 
 
 def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """Stop old tasks whose replacements cannot be scheduled without their resources. Returns whether any was stopped.
+    """During an update, stop old tasks that hold resources which their replacement tasks need in order to be scheduled.
+    Returns whether any task was stopped.
 
     An old task is stopped only if its replacement would then fit on some node. If the replacement would fit on the old
     task's own node, that node must first confirm that the replacement could start (see `preflight`).
 
-    A replacement that has missed the progress deadline or is the retry of a failed task no longer counts towards the
-    update's parallelism. The old tasks of such replacements are therefore stopped one at a time, as are all old tasks
-    while the update is paused for lack of progress."""
+    The update's `parallelism` normally limits how many old tasks are stopped at once. It does not cover a replacement
+    that has missed the update's progress deadline, or that retries a failed task. For such replacements, and whenever
+    the update is paused for lack of progress, this function stops only one old task at a time."""
     capacity, stopped_any = CapacityCheck(context), False
     for slot in slots:
         successor = _unplaced_successor(context, slot)

@@ -1,8 +1,11 @@
-"""Moves idle volumes, which no running task uses, off drained nodes.
+"""Moves idle volumes, which no running task uses, off drained nodes. A drained node can have an idle volume because:
 
-Idle volumes are those of finished jobs and stopped services, those whose move to a node completed after that node was
-drained, and those that no other node could take when the drain began. All volumes are checked at once, under one work
-key. The volumes of running tasks are moved by `manager.orchestrator.volume_migration.move_with_tasks`."""
+- the volume belongs to a finished job or a stopped service;
+- the volume was already moving to this node, and arrived after the node was drained;
+- no other node could take the volume when the drain began.
+
+Each run of this reconciler checks all volumes. The volumes of running tasks are moved by
+`manager.orchestrator.volume_migration.move_with_tasks` instead."""
 
 from __future__ import annotations
 

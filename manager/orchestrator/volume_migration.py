@@ -151,8 +151,9 @@ def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key,
 
 
 def _target_drained(view: View, volume: Volume) -> bool:
-    """Return whether the move's target node was drained while the services still run on the source node. A move that
-    has already stopped the services is completed anyway."""
+    """Return whether the volume's move should be aborted because its target node was drained. This applies only while
+    the volume's services still run on the source node. Once they have been stopped for the final transfer, the move is
+    completed despite the drain."""
     if volume.move is None or volume.move.snapshot or not _copying(volume):
         return False
     target = view.get(Node, volume.move.to)
@@ -160,8 +161,9 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
 
 def _blocked_by(view: View, volume: Volume, node: Node) -> bool:
-    """Return whether waiting for the unreachable `node` causes needless downtime: it is the move's target, the services
-    have already been stopped for the move, and they could resume on the volume's home node."""
+    """Return whether the volume's move causes needless downtime by waiting for the unreachable `node`. It does if
+    `node` is the move's target, the volume's services have already been stopped for the move, and aborting the move
+    would let them restart on the source node."""
     move, home = volume.move, view.get(Node, volume.node_id)
     assert move is not None, "it moves"
     stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")

@@ -32,9 +32,11 @@ STARTUP_POLL = 3.0
 RETRY_BACKUP = 900.0
 """Maximum seconds before a failed backup is retried."""
 PROVISIONAL_PERIOD = 48 * 3600.0
-"""Seconds for which the scheduled backups of a newly created volume are provisional: a restore of the `latest` backup
-skips them if an earlier volume of the same name has backups. This gives the user time to restore the earlier volume's
-data."""
+"""Seconds after a volume's creation during which its scheduled backups are marked as provisional.
+
+A lost volume may be recreated empty under the same name. A restore of the `latest` backup should then find the lost
+volume's data, so it skips provisional backups if an earlier volume of that name has backups. This period gives the user
+time to run that restore."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,9 +113,12 @@ class VolumeFailover:
 
 
 def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
-    """Return whether a failover of the consistency group is safe once this volume's `failover` time has passed. It is
-    safe only if the unreachable home node has by then stopped every service that writes to the group. A node that is
-    cut off stops each service according to the shortest `failover` time among that service's volumes."""
+    """Return whether the volumes in `group`, which fail over together, can safely do so once the `failover` time of
+    `volume` has passed.
+
+    The failover is safe only if the unreachable node that has the volumes has by then stopped every service that writes
+    to any of them (fencing). A node that loses contact with the managers stops each service by itself, after a delay
+    that depends on the shortest `failover` time among that service's volumes."""
     limit = volume.spec.failover or 0.0
     fenced_in_time = [
         each
@@ -148,8 +153,9 @@ def _snapshot_time(volume: Volume, node_id: str) -> float:
 
 
 def started_from_copy(volume: Volume, node_id: str) -> Volume:
-    """Return the volume's record after a failover to its replica on this node. The other replicas have diverged from
-    that one, so their next refresh copies everything."""
+    """Return the volume's record after a failover that makes the replica on the node `node_id` the live volume. The
+    replicas on other nodes have diverged from that replica, so their next refresh is a full copy instead of an
+    incremental one."""
     return replace(
         volume,
         node_id=node_id,
@@ -231,8 +237,8 @@ def retry_delay(volume: Volume) -> float:
 
 
 def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], float]:
-    """Return the groups to back up now, and when the next one is due (infinity for never). A group is due when any of
-    its volumes is."""
+    """Return the consistency groups (volumes that are backed up together) to back up now, and the Unix time at which
+    the next group is due, or infinity if none will be. A group is due when any of its volumes is."""
     found: list[Sequence[Volume]] = []
     soonest = math.inf
     for group in groups(view, lambda volume: volume.spec.backup is not None):
@@ -258,9 +264,11 @@ def _backup_time(view: View, volume: Volume, now: float) -> float:
 
 
 def next_backup(volume: Volume, now: float, *, requested: bool = False) -> VolumeBackups:
-    """Return the volume's backup status for an attempt that starts now. A new volume's scheduled backups are
-    provisional at first (see `PROVISIONAL_PERIOD`). A backup that a user has `requested` ends that period. A volume
-    that was already backed up before version 0.3.0 has no such period."""
+    """Return the volume's backup status for a backup attempt that starts now.
+
+    A volume's first attempt starts a period in which its backups are provisional, meaning that a restore prefers the
+    backups of an earlier volume of the same name (see `PROVISIONAL_PERIOD`). A backup that a user has `requested` ends
+    that period. A volume that was already backed up by a pyswarm version before 0.3.0 has no such period."""
     done = volume.backups
     if not done.series:
         done = replace(
@@ -270,8 +278,10 @@ def next_backup(volume: Volume, now: float, *, requested: bool = False) -> Volum
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
-    """Return the volume's record with a new backup series id. All backups of the same data share such an id. A new
-    series begins when the volume no longer has the data that its previous backups were made from."""
+    """Return the volume's record with `series` as its new backup series id.
+
+    A series is the successive backups of one volume's data, and its id is stored with each of them. A new series begins
+    when the volume no longer has the data that its previous backups were made from."""
     if volume.spec.backup is None:
         return volume
     return replace(
@@ -280,9 +290,11 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
 
 
 def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
-    """Return the ids of the nodes that should hold a consistency group's replicas, or None if the group has no home
-    node. Nodes that already have replicas of more of the group's volumes come first. A volume that needs fewer replicas
-    (`copies`) than the others uses only the first nodes of the list."""
+    """Return the ids of the nodes that should hold replicas of the volumes in `group`, which are replicated together.
+    Returns None if the volumes have no home node (the node that has their live data).
+
+    Nodes that already have replicas of the most volumes in the group come first. The list is long enough for the volume
+    with the highest `copies` setting; the other volumes use only its first nodes."""
     home = view.get(Node, group[0].node_id)
     if home is None:
         return None
@@ -322,8 +334,8 @@ def _failure(view: View, volume: Volume, nodes: Sequence[str] | None) -> Reason 
 
 
 def _is_structural(volume: Volume) -> bool:
-    """Return whether the volume's recorded replication problem persists even after a successful copy: too few nodes for
-    its replicas, or a blocked failover."""
+    """Return whether the replication problem in the volume's record is of a kind that a successful copy does not fix:
+    there are too few nodes for its replicas, or its failover is blocked."""
     failure = copy_failure(volume)
     return failure is not None and failure.code in (Code.COPIES_MISSING, Code.FAILOVER_BLOCKED)
 
@@ -353,8 +365,9 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:
-    """Return whether the secret matches the name in the volume's backup settings, even if another secret takes
-    precedence (see `backup_secret`)."""
+    """Return whether the volume's backup settings name this secret as the one with the backup credentials. Several
+    secrets can match that name, such as old versions of one secret. This is true for all of them, whereas
+    `backup_secret` picks the one that is used."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
     return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

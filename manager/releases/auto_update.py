@@ -66,9 +66,11 @@ def _rejected_images(view: View, service: Service) -> Iterator[str]:
 
 
 def watch_of(view: View, service: Service) -> ImageWatch:
-    """Return the service's `ImageWatch` record, with the image digests that have failed or were rolled back added to
-    its `rejected` list. Automatic updates skip these digests. A digest stays on the list, even after its revision was
-    dropped from the stack's history, until a user deploys it again."""
+    """Return the service's image auto-update record (`ImageWatch`), with its `rejected` list brought up to date.
+
+    That list has the image digests whose rollout failed or was rolled back, and automatic updates skip them. New
+    entries come from the stack's deploy history. A digest stays on the list until a user deploys it again, even if the
+    history no longer has the failed deploy."""
     watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
     undone = (each for each in _rejected_images(view, service) if _tag(each) == _tag(running))
     rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]

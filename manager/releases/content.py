@@ -72,8 +72,9 @@ def comparable_spec(spec: ServiceSpec) -> ServiceSpec:
 
 
 def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> StackSources | None:
-    """Return the deploy's source files in the form that a revision stores. A file that provides a secret or config is
-    stored as the id of that object, without its content."""
+    """Return the files that a deploy was made from (such as its Compose files), in the form that is kept in the stack's
+    history. For a file that provides a secret or config, only the id of that secret or config is kept, not the file's
+    content."""
     sources = request.release.sources
     if sources is None:
         return None

@@ -87,9 +87,11 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
-    """If the secret's data is the placeholder that `stack export` writes instead of a value, return the spec with the
-    real value filled in. Raises Invalid unless this same secret has had that value, so that a placeholder cannot be
-    used to copy another secret."""
+    """If the secret's data is a placeholder from `stack export`, return the spec with the real value filled in.
+
+    `stack export` writes a placeholder with a secret's id instead of the secret's value. Raises Invalid unless some
+    version of the secret being deployed has had the value that the placeholder refers to. Otherwise a user could copy
+    another secret's value by putting its id in the placeholder."""
     if not spec.data.startswith(KEPT_SECRET):
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
@@ -119,8 +121,9 @@ def _refuse_during_pre_deploy(view: View, stack: str) -> None:
 def _deployed(
     view: View, builder: Builder, request: DeployRequest, response: DeployResponse
 ) -> tuple[RevisionContent, DeployResponse]:
-    """Return the revision content to store for the staged deploy, and the deploy's response. If the Compose and
-    environment files are too large to store, they are left out and the response gets a warning."""
+    """Return the snapshot of the stack to keep in its history for the deploy that has just been staged, and the
+    response for the client. If the Compose and environment files are too large to store, they are left out of the
+    snapshot and a warning is added to `response`."""
     content, sources = (
         contents.snapshot(view, request.stack),
         contents.stored_sources(request, response.actions),
@@ -159,8 +162,11 @@ def _repeated(
 
 
 def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
-    """Undo the deploy that was staged after `mark`, except for the networks, volumes, secrets and configs that it
-    created. The `pre_deploy` commands need those, and they affect no running task."""
+    """Undo a staged deploy, but keep the networks, volumes, secrets and configs that it created. `mark` is the number
+    of changes that the transaction had before the deploy.
+
+    The services must not change until their `pre_deploy` commands have succeeded. These commands need the new objects,
+    and creating those affects no running task."""
     new = [change.obj for change in tx.changes[mark:] if change.before is None]
     tx.undo(mark)
     for obj in new:
@@ -289,10 +295,11 @@ def _apply(
 def conclude(
     tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
 ) -> None:
-    """Record the outcome of a revision's rollout or `pre_deploy` command, and start the next step: the next command,
-    the rollout or an automatic rollback. The next step runs with the current permissions of the revision's author,
-    which the callback `author` returns. Raises RemovalPending if that step must wait until an object has been
-    removed."""
+    """Record the outcome of the current step of a stack deploy (`revision`), and start the next step. The steps are
+    each `pre_deploy` command, then the rollout, and possibly an automatic rollback if the rollout fails.
+
+    The next step runs with the current permissions of the user who started the deploy, which the callback `author`
+    returns. Raises RemovalPending if that step needs the name of an object that is still being removed."""
     if revision.state == "pre_deploy":
         pre_deploy.remove(tx, [revision.job])
         revision = replace(revision, job="")

@@ -50,8 +50,8 @@ def with_content(builder: Builder, revision: StackRevision, content: RevisionCon
 
 
 def _trim(tx: Transaction, stack: str) -> None:
-    """Delete the oldest revisions beyond the limit. However many deploys fail, the current revision and the last one
-    that worked stay."""
+    """Delete the stack's oldest revisions until no more than `stack_history_limit` remain. The current revision and the
+    last successful one are always kept, no matter how many failed deploys follow them."""
     history = tx.view.revisions(stack)
     last_successful = next((each for each in reversed(history) if each.state == "succeeded"), None)
     kept = {each.id for each in (history[-1], current(history), last_successful) if each is not None}
@@ -112,9 +112,11 @@ def _continues(last: StackRevision, new: StackRevision) -> bool:
 
 
 def unrecorded(builder: Builder, history: list[StackRevision], running: RevisionContent) -> bool:
-    """Return whether the stack's running services are missing from its history, which happens if a manager with an
-    older pyswarm version created or changed them. Returns False if the newest revision did not succeed: the services
-    are then expected to differ from it, since they roll back by themselves."""
+    """Return whether the stack's services as they are now (`running`) differ from the newest revision in its `history`.
+    That happens if a manager with an older pyswarm version, which records no revisions, created or changed them.
+
+    Returns False if the newest revision did not succeed. A difference is then expected, because services can roll back
+    a failed update by themselves."""
     if not running.services or not history:
         return bool(running.services)
     if history[-1].state != "succeeded":

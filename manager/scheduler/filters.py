@@ -168,8 +168,9 @@ def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], .
 
 def _stopping(task: Task, view: View) -> frozenset[str]:
     """Return the nodes on which the task may not start yet, because the task that it replaces is still stopping there
-    and the two may not share their volume. This happens when a node that was down comes back. A task whose desired
-    state is still READY is not restricted, because it is only being prepared."""
+    and their volume allows only one task at a time. This happens when a node that was down comes back.
+
+    Returns no nodes while the task's desired state is READY, because such a task is only prepared and not started."""
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not exclusive_volume(view, service):
         return frozenset()

@@ -64,9 +64,11 @@ class _Ranked:
 
 
 class _Lazy:
-    """A pool of candidate nodes that avoids ranking all nodes of a large cluster. It first offers the nodes that have
-    no task of the service and no recent failures, from a list that is already sorted by total task count. Only the
-    remaining nodes (`special`) are ranked."""
+    """A pool of candidate nodes for a service's tasks that saves time in a large cluster by not ranking every node.
+
+    `special` has the nodes that already run a task of the service or on which its tasks recently failed. Only those are
+    ranked, and they are offered last. All other nodes are offered first, in the given `order`, which is already sorted
+    by total task count."""
 
     def __init__(
         self,
@@ -113,11 +115,11 @@ class _Tree:
 
 
 class Placer:
-    """Chooses nodes for a group of identical tasks, one task at a time.
+    """Chooses nodes for a group of identical tasks. Each call of `next` returns the node for one task.
 
-    `eligible` has the ids of the nodes that pass the static filters. Between two calls of `next`, the caller adds the
-    placed task to `usage`. `reasons` counts why the nodes that were tried could not run a task; it is complete once
-    `next` has returned None."""
+    `eligible` has the ids of the nodes that pass the filters that do not depend on load, such as placement constraints.
+    Before it calls `next` again, the caller must add the task that it has placed to `usage`, the record of each node's
+    load. The attribute `reasons` counts why nodes were rejected; it is complete once `next` has returned None."""
 
     def __init__(
         self,
@@ -131,8 +133,9 @@ class Placer:
         replaced: Mapping[str, int] | None = None,
         now: float,
     ) -> None:
-        """`replaced` counts, by node id, the running tasks that this group replaces. They still hold resources, but
-        are left out of the ranking, so that an update keeps the spread even."""
+        """`replaced` maps a node id to the number of old tasks on that node that the tasks being placed will replace.
+        These old tasks still hold their resources, but are not counted when nodes are ranked, so that the service is
+        evenly spread once the update is over."""
         self._replaced = replaced or {}
         self.reasons: Counter[Reason] = Counter()
         self._view = view

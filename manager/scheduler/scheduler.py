@@ -170,8 +170,9 @@ class Scheduler:
             self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
 
     def _assign_to_preflight_node(self, view: View, task: Task, plan: Plan, now: float) -> bool:
-        """Try to assign the task to the node that ran its preflight check, which already has its image. Returns whether
-        the task fits there."""
+        """Try to assign an update's new task to the node that has already checked that the task could start (its
+        preflight check). That node has pulled the task's image. Returns False if there is no such node, or the task
+        does not fit on it."""
         slot_tasks = view.tasks_of_slot(task) if task.rollout else ()
         node = next((view.node(old.node_id) for old in slot_tasks if old.preflight_for == task.id), None)
         if node is None:

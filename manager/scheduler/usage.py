@@ -23,8 +23,8 @@ HostPort = tuple[int, str, str]
 """Identifies a host port as (port, protocol, the node's address or "" for all addresses)."""
 
 WaitingGroup = tuple[int, str]
-"""The key by which identical pending tasks are grouped: the spec version, and the task's id if the task is tied to one
-node and so forms a group of its own."""
+"""The key by which a service's identical pending tasks are grouped: (spec version, task id). The task id is "" unless
+the task must run on one particular node; such a task forms a group of its own."""
 
 FAILURE_WINDOW = 300.0
 """Seconds for which a task's failure lowers its node's rank for that service."""

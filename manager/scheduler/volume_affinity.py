@@ -44,8 +44,8 @@ class Homes:
         return self._decided.get(name) or self._view.by_name(Volume, name)
 
     def of(self, task: Task) -> tuple[tuple[str, str], ...]:
-        """Return (volume name, home node id) for each volume that ties the task to a node. The node id is "" during the
-        final sync of a volume move."""
+        """Return (volume name, id of the node that has its data) for each volume that ties the task to a node. The node
+        id is "" while the volume is in the last phase of a move to another node, when no task may use it."""
         found = ((name, self.record(name)) for name, _ in self._bound(task))
         return tuple(
             (name, "" if in_final_sync(known) else known.node_id)
@@ -97,9 +97,11 @@ class Homes:
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
     def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
-        """Return the spec for a new volume record called `name`. It is copied from the volume that `mount.source`
-        names, if that has a record (as the template of a per-slot volume may), and is otherwise built from the mount's
-        options."""
+        """Return the spec for a new volume record called `name`.
+
+        If a volume record named `mount.source` exists, its spec is copied. That happens for per-slot volumes, where
+        each replica of a service gets its own volume, modelled on the one that the mount names. Otherwise the spec is
+        built from the mount's options."""
         model = self.record(mount.source)
         if model is None:
             driver = mount.volume_driver or Driver(name="local")
@@ -146,8 +148,10 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
 
 
 def _rejoined_home(view: View, host: str, volume: str) -> str:
-    """Return the host name `host` if a ready node with that name has the volume's data, and otherwise "". Such a node
-    is probably the volume's lost home node, which has joined again."""
+    """Return `host` if a ready node with that host name reports having the volume, and otherwise "".
+
+    `host` is the host name of the lost node that had the volume's data. A match is probably the same machine, which has
+    joined the cluster again under a new node id."""
     nodes = (node for node in view.nodes() if node.description.hostname == host and view.is_ready(node.id))
     return host if any(volume in node.description.volumes for node in nodes) else ""
 

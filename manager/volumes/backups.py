@@ -128,9 +128,9 @@ def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
-    """Return a client's node command about backups with the volume's repository and secret filled in, replacing any
-    that the client gave. By default the command goes to the volume's home node, which is known to reach the
-    repository."""
+    """Complete a client's command to a node about a volume's backups: fill in the backup repository and its credentials
+    from the volume's settings, replacing any that the client gave. If the client named no node, the command goes to the
+    node that has the volume's data, because that node is known to reach the repository."""
     request = read(VerifyBackup, command.args)  # its arguments cover both commands
     volume = view.by_name(Volume, request.name)
     if volume is None:

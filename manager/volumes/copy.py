@@ -55,8 +55,10 @@ Locks = defaultdict[str, asyncio.Lock]
 
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
-    """Return the record for a new volume `name` that holds the data that a node had in `volume` before a copy from
-    elsewhere replaced it. The node preserves that data under the new name instead of deleting it."""
+    """Return the record for a kept volume: a new volume, called `name`, that preserves overwritten data.
+
+    When a move, failover or restore replaces the data of `volume` on the node `node_id`, that node does not delete its
+    previous data, but keeps it under the new name."""
     stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
     return Volume(
         id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
@@ -152,8 +154,8 @@ class Copy:
         return number
 
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
-        """Run the last incremental transfer from a snapshot of the volume while it is in use. The volume's containers
-        are paused while the snapshot is taken."""
+        """Run the last incremental transfer of a volume that is still in use. The source node takes a snapshot of the
+        volume, with the volume's containers paused meanwhile, and sends the changes from that snapshot."""
         await self._transfer(number, since, freeze_hooks_of(spec))
         return await self._checked(number)
 

@@ -28,8 +28,9 @@ from pyswarm.objects import VolumeCopy
 CLEANUP_TIMEOUT = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""
 LONG_PASS = 10.0
-"""If copying the volumes while they are in use takes more than this many seconds, the changes made meanwhile are copied
-once more. That leaves fewer changes for the snapshot, during which containers are paused."""
+"""A duration in seconds. Replication first copies the volumes while they are in use, and then pauses their containers
+to snapshot what has changed meanwhile. If the first copy takes longer than this, a second, incremental copy is made
+before the pause, so that fewer changes remain for the snapshot."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

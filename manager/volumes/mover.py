@@ -74,10 +74,11 @@ class VolumeMover(VolumeWork):
                 )
 
     def _start_cleanup(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Start the cleanup after a move.
+        """Start removing, in the background, the data that a volume's move to the node `to` has left behind.
 
-        After a completed move, the previous home's data is removed unless it becomes a replica. After a failed move,
-        the partial copy is removed. Data on an unreachable node stays there, unused."""
+        If the move completed (`arrived`), the data on the source node is removed, unless it is kept as a replica. If
+        the move failed, the partial copy on the target node is removed. Data on an unreachable node stays there,
+        unused."""
         self._clearing.start(self._clean_up(volume, to, arrived=arrived))
 
     async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
@@ -124,9 +125,12 @@ class VolumeMover(VolumeWork):
 
     @contextlib.asynccontextmanager
     async def _repository_lock(self, volume: Volume) -> AsyncGenerator[None]:
-        """Lock the volume's backup repository during a restore, so that it is not pruned meanwhile. If a running backup
-        holds the lock for long, continue without it. A restore is exempt from the concurrency limit, so that a hung
-        restore cannot block moves."""
+        """Hold the lock on the volume's backup repository during a restore, so that no old backups are pruned
+        meanwhile. If a running backup does not release the lock within `REPOSITORY_WAIT` seconds, the restore goes
+        ahead without the lock.
+
+        A restore takes this lock instead of the semaphore that limits how many volumes move at once (`_turns`), so that
+        a hung restore cannot block the moves of other volumes."""
         lock = self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
         held = await within(REPOSITORY_WAIT, lock.acquire())
         try:
@@ -174,15 +178,18 @@ class VolumeMover(VolumeWork):
         return replace(move, phase="finished", known=known)
 
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
-        """Make the target node download the backup, without replacing the volume's data yet. The download is skipped if
-        this restore has already made it. Returns the id of the backup's series."""
+        """Make the target node of a restore download the backup, without replacing the volume's data yet. The download
+        is skipped if the node already has it from an earlier step of the same restore. Returns the backup's series id,
+        which all successive backups of one volume's data share."""
         arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
-        """When a whole consistency group is restored, return the id of this volume's backup from the group's common
-        point in time. Returns "" if the volume is restored alone. Each volume of the group makes this choice
-        separately, and all get the same point in time, because no new backups are made during the restore."""
+        """Return the id of the backup from which to restore this volume, if it is restored together with the other
+        volumes of its consistency group. Returns "" if the volume is restored alone.
+
+        All volumes of the group must be restored to the same point in time. This method is called separately for each
+        of them, but finds the same point in time for all, because no new backups are made during the restore."""
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
@@ -213,8 +220,9 @@ def to_copy(view: View) -> list[Volume]:
 
 
 def last_replica(view: View, volume: Volume) -> str:
-    """Return the node with the newest reachable replica if the volume's home is lost, else "". That replica may be
-    the only copy of everything since the last backup, so a restore must not overwrite it."""
+    """If the node that has the volume's live data is lost, return the id of the reachable node with the newest replica.
+    Otherwise return "". That replica may be the only copy of the data written since the last backup, so a restore from
+    the backup must not overwrite it."""
     if view.is_ready(volume.node_id):
         return ""
     usable = (c for c in volume.copies if view.is_ready(c.node_id) and supports_blocks(view, c.node_id))

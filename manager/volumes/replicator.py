@@ -24,8 +24,9 @@ NOT_CREATED_RETRY = 3.0
 """Seconds before the next attempt when the home node has not created the volume yet."""
 BACKOFF_FACTOR = 3
 MAX_BACKOFF = 900.0
-"""The longest wait, in seconds, after a failed replication. The wait is BACKOFF_FACTOR times the duration of the failed
-attempt, so that a copy that cannot succeed does not keep its service paused or its disks busy."""
+"""The longest wait, in seconds, before a failed volume replication is retried. Up to this limit, the wait is
+BACKOFF_FACTOR times the duration of the failed attempt. Each attempt loads the disks and may pause the volume's
+containers, so a copy that keeps failing must not be retried constantly."""
 
 
 @dataclass(eq=False)

@@ -104,9 +104,11 @@ class ScheduledWork(VolumeWork, ABC):
         node_id: str = "",
         kept: Mapping[str, str] | None = None,
     ) -> None:
-        """Apply `change` to the volumes' records in one transaction, skipping any volume whose home node has changed.
-        If the node `node_id` preserved a volume's previous data as a separate volume, `kept` maps the original name to
-        the new one, and a record is created for the new volume."""
+        """Apply the function `change` to the volumes' records in one transaction. A volume is skipped if its home node
+        (the node that has its data) has changed since `volumes` was read.
+
+        The node `node_id` may have preserved a volume's overwritten data as a new, separate volume. `kept` then maps
+        the original volume's name to the new volume's name, and a record is created for the new volume."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

@@ -91,8 +91,10 @@ class Guard:
     def _authorize_first(
         self, view: View, first: NodeCommand | ExecInputMessage, peer: Peer
     ) -> NodeCommand | ExecInputMessage:
-        """Authorize the first message of an exec or node command stream. An exec message is returned with the full id
-        of the task that was checked, so that it cannot resolve to another task later."""
+        """Authorize the first message of an exec or node command stream, and return the message to pass on.
+
+        An exec message may refer to its task by name or id prefix. That reference is replaced by the full id of the
+        task that was authorized, so that it cannot resolve to another task later."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
             return command_permissions.authorize(access, view, first)

@@ -1,8 +1,8 @@
-"""Decides which image builds a user with the operator role for a stack may run, and redirects them to a sandbox
-(`node_agent.sandbox`). Does no I/O.
+"""Decides which image builds a stack's operator (a user with the operator role for that stack) may run, and redirects
+these builds to a sandbox (`node_agent.sandbox`). Does no I/O.
 
-The sandbox confines everything that a build reads and runs, so this module mainly checks the image's name: images are
-shared by all stacks."""
+The sandbox confines everything that a build reads and runs. What mainly remains to be checked here is the name of the
+resulting image: images are shared by all stacks, so a build could replace another stack's image."""
 
 from __future__ import annotations
 

@@ -63,8 +63,10 @@ def may_enter(access: Access, task: Task) -> bool:
 
 
 def _target_task(view: View, arguments: Arguments) -> Task | None:
-    """Return the task that a node command refers to. Returns None if the command carries its own `container`
-    description, because that could describe any container and cannot be authorized."""
+    """Return the task that a command to a node's agent names in its `task` argument.
+
+    Returns None if the command also has a `container` argument. In that argument the client describes the container
+    itself, so it could be any container, and access to it cannot be authorized."""
     id = arguments.get("task")
     return view.get(Task, id) if isinstance(id, str) and not arguments.get("container") else None
 
@@ -79,8 +81,10 @@ def _volumes(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def _volume(access: Access, view: View, arguments: Arguments) -> bool:
-    """Allow operators of the volume's stack. A removed volume's record is deleted before its data, so if there is no
-    record, the stack is taken from the prefix of the volume's name."""
+    """Allow a node command on a volume if the user is an operator of the volume's stack.
+
+    When a volume is removed, its record in the cluster state is deleted before its data on the node. If there is no
+    record, the stack is therefore taken from the volume's name (`STACK_...`)."""
     name = str(arguments.get("name") or "")
     volume = view.by_name(Volume, name)
     if volume is not None or access.may("operator"):

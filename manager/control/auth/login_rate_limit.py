@@ -1,9 +1,11 @@
 """A rate limit against password guessing (brute force attacks): after a few failed sign-ins, each further failure
-doubles the wait.
+doubles the wait before the next attempt.
 
-Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. An
-attacker must not be able to lock a user out. If the user has signed in from an address before, attempts from there are
-therefore limited only by the failures for that account from that same address."""
+Failures are counted per account, per client address, and per combination of the two. The wait for an address stays
+short, because many users can share one address behind a proxy or NAT.
+
+An attacker must not be able to lock a user out by failing on purpose. If the user has signed in from an address before,
+attempts from there are therefore limited only by the counter for that combination of account and address."""
 
 from __future__ import annotations
 

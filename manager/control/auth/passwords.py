@@ -34,8 +34,8 @@ def digest(password: str) -> bytes:
 
 
 def matches(password: str, stored: bytes) -> bool:
-    """Return whether the password matches the digest. It takes just as long without a digest, so timing does not reveal
-    which users exist."""
+    """Return whether the password matches the digest `stored`. The check takes just as long if `stored` is empty, as
+    for an unknown user, so timing does not reveal which users exist."""
     comparable = stored[:1] == _FORMAT and len(password) <= MAX_LENGTH
     salt = stored[1 : 1 + _SALT_BYTES] if comparable else bytes(_SALT_BYTES)
     computed = _scrypt(password[:MAX_LENGTH], salt)

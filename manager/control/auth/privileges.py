@@ -33,9 +33,11 @@ HARMLESS = frozenset(
         *("secrets", "configs", "device_requests", "mac_address"),
     )
 )
-"""The ContainerSpec fields that cannot affect anything outside the container. Secrets and configs are checked by
-ownership (`manager.control.auth.rbac`), only sysctls of the container's own namespaces can be set, and
-`device_requests` are limited to what the node's administrator has declared (CDI)."""
+"""The ContainerSpec fields that cannot affect anything outside the container, and so need no administrator.
+
+Some of them are harmless only because they are restricted elsewhere. `manager.control.auth.rbac` checks who owns the
+secrets and configs. Only sysctls of the container's own namespaces can be set. `device_requests` are limited to the
+devices that the node's administrator has declared (CDI)."""
 _CAPABILITIES = (
     "CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL "
     "AUDIT_WRITE IPC_LOCK"
@@ -52,8 +54,9 @@ LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
 _SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
 _LOG_FILES = ("syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key")
 _PLACEHOLDER = re.compile(r"\{\{ *\.(Task\.(Slot|ID|Name)|Service\.(ID|Name)|Node\.(ID|Hostname)) *\}\}")
-"""The template placeholders that an operator may use in a volume's name. The node expands templates after the request
-was authorized, so with other placeholders the name could become that of any volume."""
+"""The template placeholders that a user with the operator role may use in a volume's name. Other placeholders could
+expand to the name of any volume, and no check would catch that: the node expands templates only after the request was
+authorized."""
 
 
 def of_task(task: TaskSpec) -> list[str]:

@@ -144,9 +144,12 @@ class Access:
     # ------------------------------------------------------------------------------ writing
 
     def authorize_stack(self, view: View, request: DeployRequest) -> None:
-        """Raise PermissionDenied unless the user may deploy the stack. A deploy reports whether a secret's content has
-        changed, so objects named outside the stack are rejected first: otherwise a user could test guesses of another
-        stack's secret."""
+        """Raise PermissionDenied unless the user may deploy the stack.
+
+        If the user's role covers only certain stacks, every object in the request must belong to the deployed stack.
+        This is checked before the deploy runs, because a deploy reports whether a secret's content has changed. A user
+        could otherwise deploy a guess under the name of another stack's secret, and learn whether the guess was
+        right."""
         if self.may("operator"):
             return
         if not self.may("operator", request.stack):
@@ -222,8 +225,9 @@ class Access:
                 )
 
     def _authorize_ports(self, view: View, before: Object | None, after: Service) -> None:
-        """Reject a service that publishes a port on which the nodes themselves listen, such as SSH, because it would
-        receive the logins meant for the nodes."""
+        """Raise PermissionDenied if the service publishes a port on which the nodes themselves listen, such as the SSH
+        port. The service would receive the logins meant for the nodes, so only an administrator may publish such a
+        port."""
         if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
             return
         taken = _node_ports(view)
@@ -382,8 +386,9 @@ def _is_side_effect(changed: Changed) -> bool:
 
 
 def _access_fields(spec: ServiceSpec) -> object:
-    """Return the parts of a service spec that determine what its containers can access. For a privileged service, these
-    include placement, published ports, and the labels that templates can read."""
+    """Return the parts of a service spec that determine what its containers can access, so that two specs can be
+    compared. If the service has privileges on its node, more parts count, such as its placement, its published ports,
+    and its labels (which templates in the spec can read)."""
     task = spec.task
     more = (
         (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update, spec.pre_deploy)
