@@ -1,7 +1,8 @@
-"""Caches the manager's responses for as long as its state is unchanged.
+"""Caches the manager's responses to the Engine API process for as long as the cluster state is unchanged.
 
-One Docker command fetches the same container three times, and tools poll the same lists every few seconds. A call to
-the manager takes longer than dockerd needs for such a whole request."""
+The same data is requested repeatedly: one Docker command fetches the same container three times, and tools poll the
+same lists every few seconds. A single call to the manager takes longer than dockerd needs to answer such a request
+completely."""
 
 from __future__ import annotations
 

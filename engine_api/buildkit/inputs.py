@@ -86,8 +86,10 @@ async def _files(session: Session, directory: str, ignore: bytes | None = None) 
 
 async def _contexts(session: Session, ignore: bytes | None, extra_contexts: Mapping[str, str]) -> Entries:
     """Yield the files of the main build context, then those of the additional contexts (`--build-context`), as entries
-    of one archive. `extra_contexts` maps the folder that each additional context gets in the archive to the name of the
-    client's directory that provides it."""
+    of one archive.
+
+    Each additional context goes into a folder of its own. `extra_contexts` maps that folder's name to the name by which
+    the context is requested from the client."""
     async with aclosing(await _files(session, "context", ignore)) as files:
         async for entry in files:
             yield entry
@@ -105,8 +107,8 @@ async def _contexts(session: Session, ignore: bytes | None, extra_contexts: Mapp
 
 @asynccontextmanager
 async def _agents(session: Session, names: Sequence[str], run: Path) -> AsyncGenerator[tuple[str, ...]]:
-    """Serve root-only sockets that forward to the client's SSH agents, and yield them as `id=path`. The keys stay with
-    the client."""
+    """Forward the client's SSH agents (`docker build --ssh`) through Unix sockets that only root can access. Yields one
+    `id=path` string for each agent, with its id and its socket's path. The private keys stay with the client."""
     with tempfile.TemporaryDirectory(dir=run, prefix="ssh-") as directory, ExitStack() as servers:
         paths = {id: f"{directory}/{n}" for n, id in enumerate(names) if await session.has_agent(id)}
         for id, path in paths.items():

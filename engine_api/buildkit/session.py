@@ -1,8 +1,9 @@
-"""The services that a client provides on its session: build context files, logins, secrets and SSH agents.
+"""Calls the gRPC services that a BuildKit client offers to the server during a build (its *session*), to get build
+context files, registry logins, secrets and SSH agents.
 
-Directories are transferred with fsutil's protocol. The client lists all files, which are numbered in that order. For
-each file that we request, it sends the data followed by an empty packet. Finally both sides signal that they are
-done."""
+Directories are transferred with the protocol of BuildKit's fsutil library. The client lists all files, which are
+numbered in that order. For each file that this server requests, the client sends the data followed by an empty packet.
+Finally both sides signal that they are done."""
 
 from __future__ import annotations
 

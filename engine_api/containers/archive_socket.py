@@ -1,9 +1,11 @@
-"""A fast path for copying files to and from containers on this node, over a dedicated Unix socket.
+"""A fast path for `docker cp` to and from containers on this node, over a dedicated Unix socket.
 
-The socket connects this process to the agent's archive helper, the subprocess that packs and unpacks a container's
-files. Transfers for containers on other nodes go through the managers instead, which packs the data into messages three
-times. For an upload with chunked encoding, which is what the Docker CLI sends, the data bypasses this process too: the
-helper reads it directly from the client's connection."""
+The socket connects this Engine API process to the agent's archive helper, the subprocess that packs and unpacks a
+container's files. For containers on other nodes, the data goes through the managers instead. That is slower, because it
+is encoded into messages three times on the way.
+
+For an upload with chunked encoding, which is what the Docker CLI sends, the data does not even pass through this
+process: the helper reads it directly from the client's connection."""
 
 from __future__ import annotations
 
@@ -31,9 +33,11 @@ BUFFER = 1 << 20
 
 
 async def read(call: Call, response: web.StreamResponse, request: ReadFiles) -> bool:
-    """Respond with a tar archive of a container's files, which the agent writes to a dedicated socket. Returns False,
-    without responding, if the agent did not connect (older agents only support messages). A failure before the first
-    byte is a normal error response."""
+    """Respond with a tar archive of a container's files, which the node's agent writes to a dedicated Unix socket. A
+    failure before the first byte is reported as an HTTP error response.
+
+    Returns False, without responding, if the agent did not connect to the socket. Older agents do not, and can only
+    send the archive as gRPC messages."""
     async with _agent_connection(call, request) as (connection, reply):
         if connection is None:
             return False
@@ -67,9 +71,12 @@ async def write(call: Call, request: WriteFiles) -> bool:
 
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
-    """Give the uploaded archive to the agent's archive helper, either by sending the body or by passing it the client's
-    socket (see `node_agent.archive.streams.receive_archive`). The latter is faster, because forwarding a body takes as
-    long as unpacking it."""
+    """Give an uploaded archive to the agent's archive helper, the subprocess that unpacks it, over `connection`.
+
+    If `chunked` is None, the request body is forwarded. Otherwise `chunked` has the bytes received so far and the
+    descriptor of the client's socket, from which the helper reads the rest itself (see
+    `node_agent.archive.streams.receive_archive`). That is faster, because forwarding a body takes as long as unpacking
+    it."""
     loop = asyncio.get_running_loop()
     with suppress(ConnectionError):  # the helper gave up, and the agent reports why
         try:

@@ -73,9 +73,10 @@ async def _create_record(client: Client, spec: ServiceSpec) -> str:
 
 
 async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
-    """Create the container's named volumes on this node now, before the container starts, as Docker does. Three kinds
-    are left to be created at start: volumes that have a record in the cluster, volumes with driver options, and volumes
-    that the node fails to create now."""
+    """Create the container's named volumes on this node when the container is created, as Docker does.
+
+    Some volumes are skipped, and are created when the container starts: those that are already defined as cluster
+    objects, those with driver options, and those that the node fails to create now."""
     plain = [mount for mount in spec.task.container.mounts if mount.type == "volume" and mount.source]
     plain = [each for each in plain if each.volume_driver is None or not each.volume_driver.options]
     if not plain:
@@ -97,8 +98,9 @@ async def _image(client: Client, name: str) -> Json:
 
 
 async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
-    """Fill in the cluster's default log driver and options if the client gave only options. Raises Invalid for a driver
-    that this node lacks."""
+    """Return the spec with its log driver completed. If the client gave log options but no driver name, the cluster's
+    default driver is used, and its default options are merged with the client's. Raises Invalid if the client named a
+    driver that this node lacks."""
     driver = spec.task.log_driver
     if driver is None or driver.name:
         known = (await client.get(Node, "self")).description.plugins if driver is not None else ()
@@ -111,8 +113,9 @@ async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
-    """Give a container's anonymous volumes generated names, so that they last as long as the container. Those of an
-    auto-remove container stay unnamed and are removed with its task."""
+    """Give a container's anonymous volumes generated names, so that they survive when the container is restarted. An
+    unnamed volume would last only for one run (one task). That is enough for an auto-remove (`--rm`) container, so its
+    volumes stay unnamed."""
     if spec.standalone == "remove":
         return spec
     ids, container = RandomIds(), spec.task.container
@@ -128,8 +131,9 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
 
 
 async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
-    """Resolve references to other containers (shared network namespace, volumes-from and links) to the form that nodes
-    expect. Raises NotFound."""
+    """Return the spec with its references to other containers resolved: `--network container:NAME` gets the container's
+    id, `--link` gets its name, and `--volumes-from` is replaced with its mounts. Raises NotFound if a required
+    container does not exist."""
     container = spec.task.container
     kind, _, ref = container.network_mode.partition(":")
     if kind == "container":
@@ -155,8 +159,10 @@ async def _resolve_references(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 async def linked(client: Client, links: Sequence[str], *, strict: bool = False) -> tuple[str, ...]:
-    """Resolve `--link` entries to container names. A missing container is an error only on the default network
-    (`strict`); on other networks the link is resolved when the container appears."""
+    """Return the `--link` entries as `name:alias`, with each container reference replaced by that container's name.
+
+    With `strict`, which is for the default network, a missing container raises NotFound. Otherwise the entry is kept,
+    and the link takes effect once such a container exists."""
     found: list[str] = []
     for link in links:
         name, _, alias = link.partition(":")

@@ -129,8 +129,9 @@ async def create(call: Call) -> web.Response:
 
 
 async def _user_problem(client: Client, task: Task, user: str) -> str:
-    """Return why the user is invalid in the container, or "". An older agent cannot check, and refuses the command at
-    start instead."""
+    """Ask the container's node whether the `user` of a `docker exec` is valid in the container. Returns the error text,
+    or "" if the user is valid. An older agent cannot answer this, so "" is returned, and an invalid user is only
+    reported when the exec starts."""
     with suppress(PyswarmError):
         return await node_client.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
     return ""

@@ -1,8 +1,9 @@
-"""Stores the parts of a create request that a container's spec cannot express. Does no I/O.
+"""Keeps the details of a `docker create` request that are lost when the request is converted to a pyswarm spec (the
+*extra fields*). Does no I/O.
 
-`inspect` must return what was passed to `create`, even where the spec does not keep it: which port was exposed, whether
-the restart policy was `always` or `unless-stopped`, how a tmpfs was written. Nothing is stored if the spec already
-yields the same value."""
+`docker inspect` must return what the client sent, even where the spec does not record it: for example, which ports were
+exposed, whether the restart policy was `always` or `unless-stopped`, and which syntax was used for a tmpfs mount. A
+value is kept only if it cannot be derived from the spec."""
 
 from __future__ import annotations
 
@@ -17,9 +18,9 @@ CONFIG = (
     *("ArgsEscaped", "AttachStderr", "AttachStdin", "AttachStdout", "ExposedPorts", "MacAddress"),
     *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "StopTimeout", "Volumes"),
 )
-"""The fields of a container's `Config` that are stored as the client sent them, if they differ from the values derived
-from the spec. The other fields are not stored, because `inspect` merges them from the image's and the client's
-values."""
+"""The fields of a create request's `Config` that are saved as the client sent them, so that `docker inspect` can show
+them. Each is saved only if it differs from the value derived from the container's spec. For the other `Config` fields,
+`docker inspect` merges the image's values with the client's, so they are not saved here."""
 
 
 DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
@@ -63,8 +64,9 @@ def unrepresented(body: Json, shown: Json) -> str:
 
 
 def _unknown_test(body: Json, shown: Json) -> Json:
-    """Return the health check as the client sent it if its test is of an unknown kind. The spec disables such a check,
-    but `inspect` must still show it."""
+    """Return the `Healthcheck` field of the create request `body` if its `Test` is of an unknown type, and {}
+    otherwise. pyswarm treats such a health check as disabled, but `docker inspect` must still show it as the client
+    sent it."""
     requested, stored = (cast("Json", each.get("Healthcheck") or {}).get("Test") for each in (body, shown))
     return {"Healthcheck": body["Healthcheck"]} if requested and stored == ["NONE"] != requested else {}
 
@@ -102,8 +104,9 @@ def merge_into(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
 
 
 def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
-    """Return the container's Mounts for `inspect`: with the options that its binds were created with, and without
-    `Tmpfs` entries, which Docker does not list as mounts."""
+    """Return the `Mounts` list for `docker inspect`, adjusted to match Docker's. Each mount's `Mode` is set to the
+    options (such as `ro`) from its entry in the HostConfig's `Binds`. Mounts that come from the HostConfig's `Tmpfs`
+    are left out, because Docker does not list them."""
     binds = (text.split(":") for text in host.get("Binds") or ())
     modes = {normpath(parts[1]): parts[2] for parts in binds if len(parts) == 3}
     return [
@@ -132,10 +135,11 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
-    """Return a container's stored extra fields after `docker update` changed its HostConfig.
+    """Return the JSON of a container's extra fields, changed to reflect a `docker update`. The extra fields (`kept`)
+    are the values from the client that `docker inspect` cannot derive from the container's spec.
 
-    `changes` has the values that the client sent, and `shown` those that `docker inspect` would derive from the updated
-    spec. A sent value is stored only if it differs from the derived one."""
+    `changes` has the HostConfig values that the client sent in the update, and `shown` those that `docker inspect`
+    would derive from the updated spec. A sent value is stored only if it differs from the derived one."""
     rest = without(kept, changes.keys())
     extra: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
     extra["HostConfig"] |= _different(changes, shown)

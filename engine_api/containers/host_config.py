@@ -460,8 +460,8 @@ _UNREPRESENTED: Mapping[str, Any] = {
     "DeviceRequests": None,
     **dict.fromkeys(("CpuCount", "CpuPercent", "IOMaximumIOps", "IOMaximumBandwidth"), 0),
 }
-"""The HostConfig fields that Docker always shows but that the spec does not represent. A client's values for them are
-stored in `ServiceSpec.asked`."""
+"""The HostConfig fields that `docker inspect` always shows but that pyswarm's spec has no field for, with their default
+values. If a client sets one, its value is saved with the other details of its request, in `ServiceSpec.asked`."""
 
 
 def host_config(

@@ -79,8 +79,11 @@ async def start(call: Call) -> web.Response:
 
 
 async def start_container(call: Call, container: Container, service: Service) -> None:
-    """Start a stopped container. A client that is waiting to attach is attached before any output is written. Raises
-    NotStarted, leaving the container stopped."""
+    """Start a stopped container. Raises NotStarted if it cannot start; it is then left stopped, or removed if it is an
+    auto-remove (`--rm`) container.
+
+    If a client is waiting to attach and the container has no restart policy, the client is attached before the
+    container writes any output."""
     first = (
         bool(call.request.app[ATTACHED].sessions_of(container.id))
         and service.spec.task.restart.condition == "none"
@@ -110,8 +113,9 @@ def _stopped(spec: ServiceSpec) -> ServiceSpec:
 
 
 async def wait(call: Call) -> web.StreamResponse:
-    """Respond with the exit code once it is known. The headers are sent immediately, because clients start the
-    container only after receiving them."""
+    """Handle `docker wait`: respond with the container's exit code once it is known. The response headers are sent
+    immediately, because `docker run` sends this request first, and starts the container only after it has received the
+    headers."""
     condition = call.text("condition") or "not-running"
     if condition not in ("not-running", "next-exit", "removed"):
         raise Invalid(f'invalid condition: "{condition}"')
@@ -158,8 +162,8 @@ async def stop(call: Call) -> web.Response:
 
 
 async def remove_if_exited(client: Client, container: Container) -> None:
-    """Remove an auto-remove (`--rm`) container now if it has exited. Without this call it is kept for a moment, for
-    clients that request its logs and exit code slightly late."""
+    """Remove an auto-remove (`--rm`) container now if it has exited. Normally such a container is removed only a moment
+    after it exits, so that clients can still request its logs and exit code."""
     if container.service is not None and container.auto_remove:
         now = await refreshed(client, container.service)
         if now.state == "exited":

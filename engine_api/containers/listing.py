@@ -60,8 +60,9 @@ async def ls(call: Call) -> web.StreamResponse:
 async def _batches(
     client: Client, services: Sequence[Service], page: ListResponse
 ) -> AsyncIterator[Sequence[Container]]:
-    """Yield the containers in batches, one for each page of tasks. Standalone containers come with the last batch,
-    since their tasks may span several pages."""
+    """Yield the cluster's containers in batches, one for each page of the manager's paginated task list, starting with
+    `page`. A standalone (`docker run`) container has one task for each time it has run, and these may be on different
+    pages, so all standalone containers come with the last batch."""
     standalone = {service.id for service in services if service.spec.standalone}
     runs: list[Task] = []
     while page.next:
@@ -88,8 +89,9 @@ class _Selection:
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._between = Between(self._pairs)
         self.page_limit = None if self._between.named else self._limit
-        """The number of containers to keep from each page of tasks, newest first, or None to keep all. It is the
-        request's `limit`, unless a `before` or `since` filter is set."""
+        """The maximum number of containers to keep from each page of the manager's paginated task list (the newest are
+        kept), or None to keep all. It is the request's `limit` parameter, or None if a `before` or `since` filter is
+        set."""
         self.needs_images = any(key in IMAGE_FILTERS for key, _ in self._pairs)
 
     def matches(

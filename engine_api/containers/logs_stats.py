@@ -166,8 +166,8 @@ async def followed(client: Client, container: Container, request: LogsRequest) -
 async def _fragments(
     client: Client, container: Container, request: LogsRequest
 ) -> AsyncGenerator[LogMessage]:
-    """Yield a container's log like `followed`, but as fragments that are not yet joined into lines, so that a partial
-    last line is not lost."""
+    """Yield a container's existing and new log output until the container exits. The output comes in fragments that are
+    not yet joined into lines, so that a last line without a newline is not lost."""
     read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
         [_lines_until_exit(client, container, read(replace(request, follow=True)))]

@@ -19,9 +19,11 @@ def standalone_service(container: Container, hint: str) -> Service:
 
 
 def changeable(container: Container, hint: str) -> Service:
-    """Return the service record of a standalone container (see `standalone_service`), for a caller that will change the
-    container without stopping it. Raises Conflict if the container is running and was started by an earlier release of
-    pyswarm."""
+    """Return the service record that represents a standalone (`docker run`) container, for a caller that will change
+    the container without stopping it.
+
+    Raises Conflict if the container belongs to a Swarm service (with `hint` appended to the message), or if it is
+    running and was started by an earlier release of pyswarm."""
     if container.is_legacy:
         raise Conflict(
             f"container {container.name} was started by an earlier release of pyswarm, and cannot be changed "

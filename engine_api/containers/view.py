@@ -231,8 +231,9 @@ def image_id(container: Container, image: Json) -> str:
 
 
 def ports(container: Container, image: Json) -> list[dict[str, Any]]:
-    """Return the ports published on the container's node, those reached through the routing mesh and, while it runs,
-    its other exposed ports. `image` is the image's Config."""
+    """Return a container's `Ports` list for `docker ps`. It has the ports published on the container's node and those
+    reached through the routing mesh. For a running container, it also has the ports that are exposed but not published.
+    `image` is the image's Config."""
     published = container.status.ports if container.running else ()
     found: list[dict[str, Any]] = [
         {
@@ -354,8 +355,8 @@ def mount_point(mount: Mount) -> dict[str, Any]:
 
 
 def with_volume_sources(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
-    """Fill in each volume's source directory in an `inspect` response. It is at the same path below the state directory
-    (`state`) on every node."""
+    """Return the `docker inspect` response `shown` with the `Source` directory of each volume mount filled in. The path
+    is built from pyswarm's state directory (`state`), below which every node stores its volumes in the same layout."""
     mounts = [
         {**mount, "Source": f"{state}/agent/volumes/{mount['Name']}/_data"} if mount.get("Name") else mount
         for mount in shown["Mounts"]
@@ -501,8 +502,9 @@ def exit_code(status: TaskStatus) -> int:
 def stats(
     container: Container, use: ContainerStats, before: ContainerStats | None, cores: int
 ) -> dict[str, Any]:
-    """Return the response to `GET /containers/ID/stats`. Clients compute CPU usage from two samples, as the container's
-    CPU time divided by the system's."""
+    """Return the response to `GET /containers/ID/stats`. `use` is the current sample of the container's resource usage,
+    and `before` the previous one. Clients compute the CPU percentage by dividing the increase in the container's CPU
+    time between the two by the increase in the system's."""
     return {
         "id": container.id,
         "name": f"/{container.name}",

@@ -42,8 +42,11 @@ def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[Even
 
 
 async def wait_for_exit(client: Client, container: Container, *, or_restart: bool = False) -> TaskStatus:
-    """Wait for the container's current run to end (or its next run, if it is not running) and return the final
-    status. With `or_restart`, a restart in place also ends the wait, with the exit code of the previous process."""
+    """Wait until the container exits, and return its task's final status. If it is not running, wait until it has been
+    started and exits.
+
+    With `or_restart`, also return when the container's process is restarted within the same task. The status then has
+    the exit code of the process that ended."""
     now = container.task
     started = {now.id: now.status.started_at} if now is not None else {}
     inclusive = now is not None and not terminal(now.status.state)
@@ -93,8 +96,8 @@ async def removal(client: Client, service: Service) -> None:
 
 
 async def started(client: Client, service: Service, previous: Task | None) -> Task:
-    """Wait until the service's next task after `previous` has started its process, and return it. Raises NotStarted
-    with the reason if it cannot start."""
+    """Wait until a task of the service that is newer than the task `previous` has started its process, and return that
+    task. Raises NotStarted with the reason if the task cannot start."""
     async with aclosing(changes(client, "task", "service", service.id)) as events:
         async for event in events:
             task = event.object.task

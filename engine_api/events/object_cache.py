@@ -26,8 +26,9 @@ class ObjectCache:
         self.synced = False
         """Whether the initial snapshot is complete, so that any further object is new."""
         self.disconnected = False
-        """Whether the connection to the leader was lost after the initial snapshot. The next snapshot is then compared
-        with the cache, to find missed changes."""
+        """Whether the event stream from the leader broke after its initial snapshot (the list of all existing objects).
+        The reconnected stream sends a new snapshot, which is compared with this cache to find the changes that were
+        missed."""
         self._found: set[str] = set()
 
     async def preload(self, client: Client) -> None:

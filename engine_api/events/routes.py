@@ -88,9 +88,11 @@ async def _write_history(
 
 
 async def _cluster_events(call: Call, node: str, replayed: asyncio.Event) -> AsyncGenerator[Message]:
-    """Yield the Docker events for the cluster's objects, resuming after leader changes. The first message is empty, and
-    marks the point from which no event is missed. If `node` is set, the containers of other nodes are left out. The
-    event `replayed` is set once the past events have been yielded."""
+    """Yield the Docker events for the cluster's objects, resuming after leader changes. If `node` is set, the
+    containers of other nodes are left out.
+
+    The first message is empty, and tells the caller that no event from then on will be missed. If the client asked for
+    past events (`since`), the asyncio event `replayed` is set once they have all been yielded."""
     since, until = _since(call), call.timestamp("until")
     memory, retries = ObjectCache(node), RetryWindow()
     if since:

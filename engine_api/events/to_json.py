@@ -95,8 +95,11 @@ def messages(
     own: Mapping[str, Service] | None = None,
     networks: Mapping[str, Network] | None = None,
 ) -> list[Message]:
-    """Convert one change to Docker events. `before` holds the previously `watched` attributes, or None if unknown.
-    `own` holds the services of standalone containers and `networks` the known networks, both by id."""
+    """Convert one change of the cluster object `obj` to Docker events.
+
+    `before` has the object's attributes before the change, as `watched` returns them, or is None if they are unknown.
+    `own` has the service records that represent standalone (`docker run`) containers, and `networks` has the known
+    networks, both by id."""
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)
         if is_standalone(obj) and service is None:
@@ -166,9 +169,11 @@ def _container_events(
 def _removal_events(
     container: Container, networks: Mapping[str, Network], time: float, *, signalled: bool
 ) -> list[Message]:
-    """Return the events for a container whose record was removed as it exited, so that its exit code is unknown. The
-    container is assumed to have died of the signal that it was sent: SIGKILL for a standalone container, and the stop
-    signal for a service's container."""
+    """Return the Docker events for the exit of a container whose record was deleted before its exit code was reported.
+    `signalled` means that its `kill` event was already sent.
+
+    The exit code is derived from the signal that the container is assumed to have died of: SIGKILL for a standalone
+    (`docker run`) container, and the configured stop signal for a Swarm service's container."""
     assert container.task is not None, "a container that ran has a task"
     signal = SIGKILL if container.service is not None else _stop_signal(container)
     task = replace(container.task, status=replace(container.status, exit_code=128 + signal))

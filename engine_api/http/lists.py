@@ -42,8 +42,9 @@ async def stream_list(call: Call, entries: Iterator[bytes]) -> web.StreamRespons
 
 
 class Entries(Generic[*Sources]):
-    """Caches each object's JSON-encoded list entry, since tools poll often and little changes. An entry is a pure
-    function of its source objects."""
+    """Caches the JSON-encoded entries of a list response, such as `GET /containers/json`, because tools poll these
+    lists often and few entries change. Each entry is built by `make` from some cluster objects (its *sources*), and is
+    rebuilt only if those have changed."""
 
     def __init__(self, make: Callable[[*Sources], object]) -> None:
         self._make = make
@@ -61,8 +62,8 @@ class Entries(Generic[*Sources]):
 
 
 class Sorted:
-    """Sorts list entries by a sort key. If there are many, they spill to an unnamed temporary database, which `close`
-    deletes."""
+    """Sorts the entries of a list response by a key. To limit memory use, a long list is moved to a temporary SQLite
+    database, which `close` deletes."""
 
     def __init__(self) -> None:
         self._in_memory: list[tuple[Place, bytes]] = []

@@ -96,8 +96,8 @@ def body(call: Call) -> AsyncIterator[bytes]:
 async def sent(
     call: Call, response: web.StreamResponse, request: NodeRequest[Any], *, node: str = ""
 ) -> web.StreamResponse:
-    """Stream the data that a node sends ("" for this manager's node). A failure before the first chunk is a normal
-    error response."""
+    """Send `request` to a node, and stream the data that the node returns to the client. `node=""` means this manager's
+    node. A failure before the first chunk is reported as an HTTP error response."""
     async with aclosing(pieces(call.client, request, node=node)) as data:
         async for piece in data:
             await response.prepare(call.request)

@@ -44,8 +44,9 @@ def _recorder(request: web.Request) -> Recorder | None:
 
 
 async def reset_recording(request: web.Request, response: web.StreamResponse) -> None:
-    """Reset the recording before each response, since the next bytes belong to another request. If another process has
-    read the body directly from the socket (see `lend_socket`), close the connection instead."""
+    """Discard the raw request bytes that were recorded on this connection, because a response is about to be sent and
+    the next bytes belong to another request. If another process has read the request body directly from the socket (see
+    `lend_socket`), also make the connection close after the response."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:

@@ -182,14 +182,17 @@ class Call:
 
 @lru_cache(maxsize=64)
 def _client_for(own: Client, sender: Peer) -> Client:
-    """Return a control API client that acts as this user. It is the same object for all of the user's requests, so that
-    caches keyed by client stay valid."""
+    """Return a control API client that acts on behalf of the user `sender`. All of that user's requests get the same
+    client object, so that caches that use the client as their key keep working across requests."""
     return own.speaking_for(sender)
 
 
 def caller(request: web.Request) -> Peer | None:
-    """Identify the caller, by its certificate over TLS or by its peer credentials on the local socket. Returns None if
-    it cannot be identified. Raises PermissionDenied for a node, whose certificate comes from the same CA."""
+    """Identify the caller: by its client certificate on a TLS connection, or by its peer credentials on the local Unix
+    socket. Returns None for any other connection.
+
+    Raises PermissionDenied if a TLS caller has no user's certificate. This keeps out nodes, whose certificates pass the
+    TLS handshake because the same CA signs them."""
     tls = request.get_extra_info("ssl_object")
     if tls is None:
         connection = request.get_extra_info("socket")

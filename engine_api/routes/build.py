@@ -110,8 +110,8 @@ def failed(text: str) -> str:
 
 
 def printed(text: str) -> Line | None:
-    """Convert a line of buildah's output to Docker's format. Returns None for buildah's final lines, which show
-    internal image names."""
+    """Convert a line of output from buildah, which builds the image, to Docker's format. Returns None for the last
+    lines of a build, which are hidden because they show pyswarm's internal image names."""
     if _LAST.match(text):
         return None
     if text.startswith(RED):

@@ -45,14 +45,15 @@ BUFFER_SIZE = 64 * 1024
 async def stream(
     call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False, details: str = ""
 ) -> web.StreamResponse:
-    """Stream logs to the client.
+    """Stream the logs of one or more tasks to the client.
 
-    A short log without `follow` is sent together with the headers, as dockerd does, because some clients do not wait
-    for more data. Errors in reading the logs are reported at the end, because clients stop reading at an error.
+    Without `follow`, a short log is sent together with the response headers, as dockerd does, because some clients do
+    not wait for more data. Errors in reading the logs are reported at the end, because clients stop reading at an
+    error.
 
-    `runs` means that the tasks are the successive runs of one standalone container. In that case, a line never
-    continues from one task to the next, and `details` is the text that `docker logs --details` shows for the
-    container."""
+    Set `runs` for a standalone (`docker run`) container, which has one task for each time it was started. An unfinished
+    last line of one task is then not joined with the next task's output, and `details` is the text that
+    `docker logs --details` shows for the container."""
     kind = media_type(call.request.path, terminal=tty)
     response = await start_stream(call, kind) if wanted.follow else None
     warnings: list[str] = []

@@ -188,8 +188,9 @@ async def _pull_lines(call: Call, reference: str, auth: str, platform: str) -> A
 
 
 def _pull_error(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
-    """Reword a pull error to the text by which Docker's clients recognize a missing image. To anonymous users,
-    registries report a missing repository like a private one."""
+    """Reword a pull error to the text by which Docker's clients recognize a missing image. If the pull was made without
+    a login (`anonymous`), "access denied" is also treated as a missing image, because registries give that same answer
+    for missing and for private repositories."""
     if isinstance(error, PermissionDenied) and anonymous:
         name = familiar(parse(reference).repository)
         return NotFound(

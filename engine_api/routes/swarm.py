@@ -83,8 +83,9 @@ async def unlock(call: Call) -> web.Response:
 
 
 async def join(call: Call) -> web.Response:
-    """Refuse `docker swarm join`, which is not supported. The status is 503, as in Docker, while the node is in a
-    swarm. After `docker swarm leave` it is 501, because the node can then only start a new swarm."""
+    """Refuse `docker swarm join`, which is not supported. While the node is in a swarm, the HTTP status is 503, as in
+    Docker. After `docker swarm leave` it is 501 (not implemented), because such a node can start a new swarm but cannot
+    join one through this API."""
     return error_response(501, JOIN) if await has_left(call) else error_response(503, ALREADY_IN_SWARM)
 
 

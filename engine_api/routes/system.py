@@ -86,8 +86,9 @@ async def info(call: Call) -> web.Response:
 
 
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
-    """Return the container counts for `docker info`. They are derived from the managers' task counts. A standalone
-    container has one task for each time that it has run, so the counts are corrected to include it only once."""
+    """Return the container counts for `docker info`. They are derived from the task counts in `found`, since each task
+    is normally one container. A standalone (`docker run`) container has one task for each time that it has run, so the
+    counts are corrected to include such a container only once."""
     standalone = [
         ("service", service.id) for service in await call.client.services() if service.spec.standalone
     ]

@@ -1,12 +1,13 @@
 """Converts objects to the Engine API's JSON, as `inspect` prints it, and request bodies to specs.
 
-This single translation serves both the command line's `inspect` and the REST API. Names, nesting and units are the
-Engine API's (durations in nanoseconds, times in RFC 3339). A response is a `Struct`, which serializes as a dict and
-omits what Go's `omitempty` omits, while templates can still refer to the omitted fields.
+Both the command line's `inspect` and the REST API use these conversions. Names, nesting and units are the Engine API's
+(durations in nanoseconds, times in RFC 3339). A response is a `Struct`, which serializes as a dict and omits what Go's
+`omitempty` omits. `--format` templates can still refer to the omitted fields.
 
-pyswarm's extensions appear alongside the standard fields, under the names that `docker run`'s HostConfig or the Compose
-Specification use. A client that does not know these fields drops them when it reads, modifies and writes a service, so
-`service_spec` takes the spec being updated and preserves whatever the body does not express.
+pyswarm's additional settings appear alongside the standard fields, under the names that `docker run`'s HostConfig or
+the Compose Specification use. A client that does not know these fields drops them when it reads, modifies and writes
+back a service. To preserve them, `service_spec`, which parses an update, copies any setting that the request does not
+express from the service's current spec.
 
 Reference: https://docs.docker.com/reference/api/engine/version/v1.50/"""
 

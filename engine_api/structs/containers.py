@@ -108,8 +108,8 @@ HOST_SETTINGS = (
     ("uts_mode", "UTSMode"),
     ("volumes_from", "VolumesFrom"),
 )
-"""The container settings that the Engine API's ContainerSpec lacks. They are shown under their names in a container's
-HostConfig."""
+"""The container settings that Docker has in a container's HostConfig but not in a service's ContainerSpec, as
+(attribute, JSON name) pairs. pyswarm adds them to the ContainerSpec JSON under their HostConfig names."""
 _CONTAINER_EXTRA = (
     *HOST_SETTINGS,
     ("pull_policy", "PullPolicy"),

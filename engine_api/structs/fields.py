@@ -106,8 +106,11 @@ extras = written
 
 
 def read(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]:
-    """Parse the JSON fields that `table` lists from `body` into keyword arguments for the dataclass `cls`. A field
-    missing from `body` gets its empty value, or its default choice. Raises Invalid."""
+    """Parse fields of the JSON object `body` into keyword arguments for the dataclass `cls`. `table` lists the fields
+    as (attribute, JSON name) pairs. Raises Invalid.
+
+    A field that is missing from `body` gets the empty value of its type or, if that type is a `Literal`, the
+    dataclass's default."""
     hints, found = _hints(cls), dict[str, Any]()
     for attribute, name in table:
         hint, field_path = hints[attribute], f"{where}{where and '.'}{name}"
@@ -320,8 +323,11 @@ def as_driver(value: object, where: str) -> Driver | None:
 
 
 def keep_pointers(struct: Struct, values: Mapping[str, Any]) -> Struct:
-    """Return `struct` with the omitted fields in `values` restored, except those whose value is None. These fields are
-    pointers in Go, so `omitempty` omits them only when they are nil, and not when they are false or zero."""
+    """Return a copy of the JSON object `struct` that includes the fields named in `values` even if they are false or
+    zero. A field whose value in `values` is None stays omitted.
+
+    `go_struct` omits all empty optional fields, like Go's `omitempty`. Use this function afterwards for fields that are
+    pointers in Go, because Go omits a pointer only when it is nil."""
     kept = dict(struct)
     zero = dict(struct.zero)
     for name, value in values.items():

@@ -52,8 +52,8 @@ def _parse_json(text: str) -> Platform:
 
 
 def check(name: str, image: Json, wanted: Sequence[Platform]) -> None:
-    """Raise NotFound if the image matches none of the platforms, which makes the Docker client pull it. A node stores
-    one platform per image."""
+    """Raise NotFound if the image is for none of the `wanted` platforms. That error makes the Docker client pull the
+    image for the right platform. Only one platform needs checking, because a node stores just one per image."""
     own = Platform(image.get("Os") or "linux", normal_architecture(image.get("Architecture") or ""))
     if wanted and not any(
         each.os == own.os and each.architecture in ("", own.architecture) for each in wanted

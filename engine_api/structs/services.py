@@ -208,8 +208,12 @@ def _image(spec: ServiceSpec) -> str:
 
 
 def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
-    """Return the task spec with its image resolved, and the entries to store in `ServiceSpec.asked`. If a client sends
-    back the image name that it was shown, the service keeps its pinned digest, unless the client forces an update."""
+    """Decide which image a service uses after a create or update request. `task` comes from the request, and `base` is
+    the service's current spec. If the client sent back the image name that `inspect` showed it, the service keeps its
+    pinned digest, unless the client forces an update.
+
+    Returns the task spec with that image, and the details of the request to save in `ServiceSpec.asked`: the image name
+    as the client wrote it, if it had no tag."""
     image = task.container.image
     if image != _image(base):
         return task, {"Image": image} if image != tagged(image) else {}
@@ -252,9 +256,11 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
 
 
 def _without_defaults(body: Json, full: Json, plain: Json) -> Json:
-    """Remove from an update's `body` the values that are there only because the client read the service with
-    `insertDefaults`. If they were stored, they would count as a change and needlessly replace tasks. `full` and `plain`
-    are the JSON of the current spec with and without those defaults."""
+    """Return the `body` of a service update without the default values that the client merely sent back.
+
+    A client that reads a service with `insertDefaults` gets all unset fields filled in. If those values were stored,
+    they would count as a change and needlessly replace tasks. `full` and `plain` are the JSON of the service's current
+    spec with and without those defaults."""
     kept: dict[str, Any] = {}
     for name, value in body.items():
         if name in full and name not in plain and value == full[name]:
@@ -270,8 +276,9 @@ def _without_defaults(body: Json, full: Json, plain: Json) -> Json:
 
 
 def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
-    """Parse the body of a service create, or of an update to the spec `base`. Fields that the Engine API lacks keep
-    their value. Raises Invalid, naming the field."""
+    """Parse the body of a request to create or update a service. For an update, `base` is the current spec, and
+    settings that the Engine API has no field for keep their values from it. Raises Invalid, naming the invalid
+    field."""
     spec = as_object(body, "body")
     if base is not None:
         spec = as_object(

@@ -57,8 +57,8 @@ _RAFT = (
     ("slow_follower_entries", "LogEntriesForSlowFollowers"),
 )
 _TICKS: Mapping[str, int] = {"ElectionTick": 10, "HeartbeatTick": 1}
-"""The Raft tick settings that are reported to clients. They are Swarm's values, which Swarm does not allow changing
-after creation either."""
+"""The Raft tick settings that are reported to Docker's clients. They are fixed at Docker Swarm's values. Docker Swarm
+does not allow changing them in an existing swarm either."""
 
 
 def cluster_spec_json(spec: ClusterSpec) -> Struct:
@@ -122,9 +122,11 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
 
 
 def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
-    """Return the parts of `GET /info` that apply to a cluster. `own` is the node of the manager that answered. `state`
-    is Docker's `LocalNodeState`. On a machine that cannot reach a manager, it is "inactive", "locked" or, for a worker,
-    "active"."""
+    """Return the cluster-related fields of the response to `GET /info`. `own` is the node of the manager that supplied
+    `found`.
+
+    `state` is the value for Docker's `LocalNodeState` field. On a machine that cannot reach a manager, callers pass
+    "inactive", "locked" or, if the machine is a worker, "active"."""
     description = own.description if own else NodeDescription()
     swarm = Struct(
         {
@@ -248,8 +250,9 @@ class NewRoot:
 
 
 def new_root(body: object, present: ClusterSpec | None = None) -> NewRoot | None:
-    """Return the root CA that a swarm update requests, or None to keep the current one. A changed `ForceRotate` number
-    requests a new one. Raises Invalid."""
+    """Return the new root CA that the `body` of a swarm update requests, or None to keep the current one. A client
+    requests a new root CA by supplying a certificate or key, or by changing the number in `CAConfig.ForceRotate`.
+    Raises Invalid."""
     ca = as_object(as_object(body, "body").get("CAConfig"), "CAConfig")
     root = NewRoot(
         cert=as_text(ca.get("SigningCACert"), "CAConfig.SigningCACert"),

@@ -1,7 +1,8 @@
-"""Single requests to an ACME CA (RFC 8555) such as Let's Encrypt, through the `acme` library.
+"""Sends single requests to an ACME CA (RFC 8555) such as Let's Encrypt, through the `acme` library.
 
-Every method blocks, and importing the library takes a quarter of a second: do both in a thread. The library's own
-polling loops are not used, because they could be neither cancelled nor resumed by another manager."""
+Every method blocks, and importing the library takes a quarter of a second, so import this module and call its methods
+in a thread. The library's own polling loops are not used: they cannot be cancelled, and after a leader change the new
+leader could not resume them."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Completes one order at an ACME CA, whether it is new or partly done.
+"""Completes one certificate order at an ACME CA, whether the order is new or partly done.
 
-Each step is chosen from the order's status at the CA, and the order's URL and key are stored before they are used. A
-new leader therefore continues an order instead of placing another."""
+Each step is chosen from the order's status at the CA. The order's URL and the certificate's private key are saved in
+the cluster state before they are used. After a leader change, the new leader can therefore continue the same order
+instead of placing another."""
 
 from __future__ import annotations
 

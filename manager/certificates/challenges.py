@@ -60,8 +60,10 @@ def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:
 async def until_served(
     controller: Controller, reports: Mapping[str, ProxyReport], tokens: Collection[str]
 ) -> None:
-    """Wait until every working reverse proxy serves the HTTP-01 challenges with these tokens, since the CA may connect
-    to any node. After `PROXY_WAIT` seconds one proxy is enough. Raises AttemptFailed if no proxy serves them."""
+    """Wait until the reverse proxies serve the HTTP-01 challenges with these tokens.
+
+    The CA may connect to any node, so this waits for all working proxies, for up to `PROXY_WAIT` seconds. It then
+    succeeds if at least one proxy serves the challenges, and raises AttemptFailed otherwise."""
 
     def serves(node_id: str) -> bool:
         return node_id in reports and set(tokens) <= set(reports[node_id].challenges)
@@ -99,9 +101,11 @@ async def resolve(host: str) -> list[str]:
 
 
 def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | None:
-    """Check whether the `addresses` that the host resolves to belong to the cluster's nodes, and return the problem if
-    there are no addresses or one is not a node's. The second problem is only a possible reason why the CA cannot reach
-    the nodes, because NAT or a load balancer may forward that address to them."""
+    """Return a DNS problem that may keep the ACME CA from reaching the cluster at `host`, or None if there is none.
+
+    `addresses` are the IP addresses that the host name resolves to. It is a problem if there are none, or if one of
+    them does not belong to a node. Such a foreign address may be harmless, because NAT or a load balancer may forward
+    it to the nodes."""
     if not addresses:
         return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
     own = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}

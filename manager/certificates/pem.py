@@ -70,8 +70,11 @@ def sign(root: pki.KeyPair, host: str, now: float) -> Issued:
 
 
 def checked(text: bytes, host: str, now: float) -> Issued:
-    """Read a key and its certificate chain from PEM text, in any order. Raises Invalid unless they can serve the host
-    now. The result is re-encoded, so comments and line endings do not reach the proxy."""
+    """Read a private key and its certificate chain from PEM text, in which the blocks may come in any order. Raises
+    Invalid unless the key matches an unexpired certificate for `host`.
+
+    The key and chain are returned re-encoded, so that any comments or unusual line endings in `text` are not passed on
+    to the reverse proxy."""
     blocks = [(match[1], match[0]) for match in _BLOCK.finditer(text)]
     chain = [pki.load_certificates(block)[0] for label, block in blocks if label == b"CERTIFICATE"]
     keys = [block for label, block in blocks if label.endswith(b"PRIVATE KEY")]

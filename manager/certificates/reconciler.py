@@ -63,9 +63,11 @@ def _routes(service: Service | None) -> tuple[Route, ...]:
 
 
 def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:
-    """Return the host's certificate record, marked as in use by a route. `inputs` is a digest of the settings and
-    secrets from which the certificate is obtained. If that digest has changed, the open order and the back-off after
-    failures are dropped."""
+    """Return a host's certificate record, marked as being used by a reverse proxy route.
+
+    `inputs` is a digest of the settings and secrets from which the certificate is obtained. If it differs from the
+    digest in the record, any certificate order in progress is dropped, and the retry delay from earlier failures is
+    reset."""
     if record.inputs == inputs:
         return replace(record, unused=False) if record.unused else record
     return replace(
@@ -83,9 +85,10 @@ def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Cert
 
 
 def _worth_keeping(record: Certificate, now: float) -> bool:
-    """Return whether to keep the certificate record of a host that no route uses any more. An ACME CA limits how often
-    a name can be ordered, so the record is kept for a later deploy until both its certificate and its back-off have
-    expired."""
+    """Return whether to keep the certificate record of a host that no reverse proxy route uses any more.
+
+    An ACME CA limits how often it issues certificates for the same host, so an ACME record is kept in case the host is
+    deployed again. It is kept until the certificate has expired and any retry delay after a failure has passed."""
     return record.source.kind == "acme" and _kept_until(record) > now
 
 
@@ -94,9 +97,11 @@ def _kept_until(record: Certificate) -> float:
 
 
 def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> dict[str, Certificate]:
-    """Open an order in each certificate record that is due, as far as the limits on ACME orders allow, and return those
-    records. For records that are due later, schedule a wake-up in `plan`. Renewals take priority over first
-    certificates, and the earliest expiry comes first."""
+    """Add an order (a request to obtain a certificate) to each record whose certificate is due to be issued or renewed,
+    and return the changed records. For records that are due later, schedule a wake-up in `plan`.
+
+    ACME orders are limited in how many may be open at once and, for Let's Encrypt, in their rate, so some records may
+    have to wait. Renewals go before first certificates, and the certificate that expires first is renewed first."""
     from_acme = [each for each in records.values() if each.source.kind == "acme"]
     running = sum(each.order is not None for each in from_acme)
     recent = [each.ordered_at for each in from_acme if each.ordered_at + PACE_PERIOD > now]

@@ -10,8 +10,8 @@ from pyswarm.status.reasons import started
 
 MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
 BACKOFF = (MINUTE, 10 * MINUTE, 100 * MINUTE, DAY)
-"""Seconds to wait after each consecutive failure at the CA. Let's Encrypt recommends these, and allows five failures an
-hour."""
+"""The seconds to wait before retrying a certificate order after its first, second, third and any later consecutive
+failure. Let's Encrypt recommends these delays, and allows five failures an hour."""
 MIN_BACKOFF = 15 * MINUTE
 """The back-off shrinks as the current certificate nears expiry, but not below this many seconds."""
 QUICK_RETRY = (5.0, 5 * MINUTE)
@@ -58,9 +58,11 @@ def renewal_time(not_before: float, not_after: float) -> float:
 
 
 def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float) -> Certificate:
-    """Return the record updated with the newly issued certificate and its renewal time. The renewal is not scheduled
-    before a third of the remaining lifetime has passed. Otherwise a certificate that the CA has backdated would be
-    renewed immediately, in an endless loop."""
+    """Return the certificate record updated with the newly issued certificate and its renewal time.
+
+    The renewal is at least a third of the way from `now` to the certificate's expiry. Without this minimum, a
+    certificate whose start date the CA has set far in the past would be due immediately, and be renewed in an endless
+    loop."""
     renew_at = max(renewal_time(new.not_before, new.not_after), now + (new.not_after - now) / 3)
     return replace(
         certificate,
@@ -81,11 +83,12 @@ def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float)
 
 
 def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Certificate:
-    """Return the record updated after a failed attempt to get a certificate, with the time of the next attempt. The
-    current certificate, if any, stays in use.
+    """Return the certificate record updated after a failed attempt to get a certificate, with the time of the next
+    attempt. The current certificate, if any, stays in use.
 
-    After a failure that does not count against the CA's rate limits, such as an outage, the next attempt resumes the
-    same order. The CA may already have issued the certificate, and it limits the number of duplicates."""
+    If the failure does not count against the CA's rate limits (an outage, for example), the next attempt resumes the
+    same ACME order. The CA may already have issued that order's certificate, and a new order would count against the
+    CA's limit on duplicate certificates."""
     reason = started(failure.reason, certificate.reason, now)
     assert reason is not None
     failures, interrupted = certificate.failures, None

@@ -36,8 +36,9 @@ log = logging.getLogger(__name__)
 STORE_RETRY_DELAY = 1.0
 """Seconds before a job starts again after the store has failed."""
 _Job = tuple[str, str, float]
-"""Identifies one job of the worker as (host, `Certificate.inputs`, start time of the order). The start time is 0 for a
-job that only asks the CA when to renew."""
+"""Identifies one job of the certificate worker, as a tuple of the host name, a digest of the certificate's settings
+(`Certificate.inputs`), and the time at which its order was opened. That time is 0 for a job that orders nothing and
+only asks the CA when to renew."""
 
 
 def _job(record: Certificate) -> _Job:
@@ -91,8 +92,9 @@ class CertificateWorker:
             await asyncio.sleep(STORE_RETRY_DELAY)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
-        """Replace the stored certificate record with `change(stored record, current time)`. Does nothing if the stored
-        record is gone, or its order or inputs are no longer those of `record`."""
+        """Replace the stored version of the certificate record with `change(stored record, current time)`. Does nothing
+        if the record has been deleted, or if its certificate order or its settings (`inputs`) have changed since
+        `record` was read."""
 
         def write(tx: Transaction) -> None:
             current = tx.view.get(Certificate, record.id)

@@ -1,8 +1,12 @@
-"""Computes each node's assignments: its tasks, their dependencies, and its network and ingress tables.
+"""Computes each node's assignments, which are the data that the leader sends to the node's agent.
+
+They consist of the node's tasks, the objects that those tasks need (such as secrets), a *network table* for each of its
+networks (the attached tasks with their addresses and DNS names), and the *ingress table* (the routing mesh's published
+ports).
 
 `assignments_for` returns the complete set for one node. `Tracker` remembers what each connected node was sent, and
-computes each node's delta after a commit. For a network or ingress table, only the changed members and ports are sent,
-so the cost depends on the changes in a network and not on its size."""
+computes each node's delta after a commit. Only the changed entries of a table are sent, so the cost depends on the
+changes in a network and not on its size."""
 
 from __future__ import annotations
 
@@ -142,8 +146,11 @@ def _whole_proxy_table(current: _NodeState, tables: Tables) -> ProxyTable:
 def _table_changes(
     before: Mapping[str, int], current: Iterable[str], tables: Tables
 ) -> tuple[tuple[NetworkTable, ...], tuple[NetworkChange, ...]]:
-    """Compare a node's network tables with the current ones. Returns the tables to send in full, and the incremental
-    changes for tables whose previous version the node has."""
+    """Work out how to update a node's network tables (each network's task addresses and DNS names).
+
+    `before` has the version of each table that the node was last sent, and `current` the ids of the networks that it
+    needs now. Returns the tables to send in full, and the incremental changes for the tables of which the node is one
+    version behind."""
     full_tables: list[NetworkTable] = []
     changes: list[NetworkChange] = []
     for id in current:
@@ -160,8 +167,9 @@ def _table_changes(
 def _ingress_changes(
     before: int | None, current: int | None, table: IngressTable
 ) -> tuple[tuple[IngressPort, ...] | None, tuple[IngressChange, ...]]:
-    """Return the update of the ingress table for a node: the whole table, or only its changes if the node has the
-    previous version."""
+    """Work out how to update a node's ingress table (the routing mesh's published ports) from version `before` to
+    version `current`. Returns (whole table or None, incremental changes). The incremental changes are used if the node
+    is exactly one version behind."""
     if before == current:
         return None, ()
     if current is None:
@@ -210,11 +218,12 @@ def _same_for_node(one: Task, other: Task) -> bool:
 
 
 class Tracker:
-    """Tracks the assignments that each connected node has been sent, in order to send it only the differences.
+    """Tracks the assignments (tasks and related data) that each connected node has been sent, in order to send the node
+    only the differences.
 
-    Call `changed` with each committed change; it does not matter whether the in-memory state (`View`) includes that
-    change yet. `collect` returns each node's delta for all changes since the previous `collect`. A node is tracked from
-    `open` to `close`."""
+    Call `open` to start tracking a node and `close` to stop. Call `changed` with each committed change, either before
+    or after that change is applied to the in-memory cluster state (`View`). `collect` returns each node's delta for all
+    changes since the previous `collect`."""
 
     def __init__(self) -> None:
         self._sent: dict[str, _NodeState] = {}
@@ -245,8 +254,10 @@ class Tracker:
         return _complete(current, tables)
 
     def _tables_of(self, view: View) -> Tables:
-        """Return the network and ingress tables. A new `view` object means that the state was reloaded from the store,
-        so all tables and nodes are then checked in full."""
+        """Return the cached tables of network members and published ports that are sent to nodes.
+
+        If `view` is a different object than in the previous call, the cluster state was reloaded from the store. All
+        tables are then refreshed, and every node's assignments are marked to be recomputed."""
         if self._tables is None:
             self._tables = Tables(view)
         elif self._view is not view:

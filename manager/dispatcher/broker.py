@@ -127,8 +127,8 @@ class LogBroker:
         return node_id in self._listeners
 
     async def listen(self, node_id: str) -> AsyncGenerator[Demand]:
-        """Yield the logs, exec and command requests for one node's agent. A new listener replaces the previous one and
-        inherits its backlog."""
+        """Yield the managers' requests (logs, exec and node commands) for one node's agent. A second call for the same
+        node ends the first call's stream, and takes over the requests that it had not yielded yet."""
         queue: asyncio.Queue[Demand | None] = asyncio.Queue()
         previous = self._listeners.get(node_id)
         if previous is not None:

@@ -37,11 +37,13 @@ class ConnectionDraining:
     def begin(
         self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], disconnected: Iterable[str]
     ) -> Mapping[str, Assignments]:
-        """Start draining the tasks that a commit stops. Returns `deltas`, the assignment updates by node id, with a
-        request for an acknowledgement added for each other node that routes to such a task.
+        """Start connection draining for the tasks that are stopped by `changes`, the changes of one commit.
 
-        `disconnected` are the ids of nodes that are not connected but may still route to the task. The drain waits for
-        them too, because it is unknown when they will apply the change."""
+        `deltas` are the updates that are about to be sent to the nodes, by node id. They are returned with one
+        addition: each node that routes traffic to a stopping task on another node is asked to acknowledge its update.
+
+        `disconnected` are the ids of nodes that are not connected to the leader but may still route traffic to those
+        tasks. Draining waits for these nodes too, because it is unknown when they will apply the update."""
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)
@@ -68,8 +70,9 @@ class ConnectionDraining:
         return notices
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
-        """Record that the node has applied all table changes up to the sequence number `number`. Returns the ids of the
-        stopping tasks to which no node sends traffic any more, grouped by the id of the node that runs them."""
+        """Record a node's acknowledgement that it has applied all routing updates up to the sequence number `number`.
+        Returns the ids of the stopping tasks to which no node sends traffic any more, grouped by the id of the node
+        that runs them."""
         for drain in self._draining.values():
             if drain.number <= number:
                 drain.waiting.discard(node_id)
@@ -93,8 +96,8 @@ def _stops_serving(before: Task, after: Task) -> bool:
 
 
 def _tables(delta: Assignments) -> frozenset[str] | None:
-    """Return the ids of the networks whose tables an assignment update changes, or None if it changes the ingress
-    table, which affects all networks."""
+    """Return the ids of the networks whose DNS and load balancing data are changed by `delta`, an update for one node.
+    Returns None, meaning all networks, if the update changes the routing mesh's published ports."""
     if delta.ingress is not None or delta.ingress_changes:
         return None
     changed = [change.network_id for change in delta.network_changes]

@@ -85,7 +85,7 @@ def nodes_to_prefetch(view: View, changed: Changed) -> Sequence[str]:
 
 
 def _can_prefetch(service: Service) -> bool:
-    """Return whether the service's image can be prefetched. It must be pinned, because only a digest is sure to name
-    the same image when the task starts."""
+    """Return whether nodes can fetch the service's image before its tasks start. The image must be pinned to a digest,
+    because a tag could refer to a different image by the time a task starts."""
     container = service.spec.task.container
     return "@" in container.image and container.pull_policy != "never"

@@ -51,8 +51,9 @@ class _Distribution:
     a new event."""
 
     async def source(self, candidates: Sequence[str], tried: Sequence[str]) -> str:
-        """Wait for a source node that may have the image and has a free transfer slot. Returns "" if all candidates
-        have been tried."""
+        """Choose the node from which to copy the image, among the `candidates` and the nodes that have just received
+        it, except those already `tried`. If all of them are busy sending it, wait up to `BUSY_SOURCE_WAIT` seconds at a
+        time for a transfer to end. Returns "" if no node is left to try."""
         while True:
             nodes = [id for id in (*candidates, *self.received) if id not in tried and not self.fetching[id]]
             free = [id for id in nodes if self.sending[id] < MAX_PER_SOURCE]
@@ -73,10 +74,14 @@ class ImageRelay:
     async def copy(
         self, reference: str, node_id: str, have: tuple[str, ...] = (), token: str = ""
     ) -> AsyncGenerator[ImagePiece]:
-        """Yield the chunks of an image that a task on `node_id` needs, without the layers in `have`. Nothing is yielded
-        if the source node sends the image directly, which `token` authorizes. Raises PermissionDenied if no task on the
-        node needs the image, NotFound if none of the likely nodes provides it, and Unavailable if the transfer
-        breaks."""
+        """Fetch an image from another node for a task on `node_id`, and yield it in chunks. The layers in `have`, which
+        the receiving node already has, are left out.
+
+        The source node may instead send the image straight to the receiving node, and presents `token` to be accepted
+        there. Nothing is yielded in that case.
+
+        Raises PermissionDenied if no task on `node_id` needs the image, NotFound if none of the nodes that were asked
+        provides it, and Unavailable if the transfer breaks."""
         candidates = await self._controller.read(lambda view: holders(view, reference, node_id))
         view = self._controller.state.view
         key = reference, _architecture(view, node_id)
@@ -141,8 +146,11 @@ class ImageRelay:
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:
-    """Return the nodes that may have an image, likeliest first: the leader, where images are built; nodes that run it
-    for the same services; nodes that ran it before; and the other managers, which may have been leaders."""
+    """Return the nodes from which the node `node_id` may be able to copy an image, likeliest first.
+
+    The leader comes first, because images are built there. Next are the nodes that are running the image for a service
+    that needs it on `node_id`, then the nodes that ran it for such a service earlier. The other managers come last,
+    because they may have built it as former leaders."""
     own = view.tasks_of_node(node_id)
     tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
     requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]

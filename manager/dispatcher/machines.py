@@ -1,8 +1,9 @@
 """Probes the machines of nodes that are down, to learn whether their containers may still be running.
 
-A node whose agent misses its heartbeats is DOWN, and its tasks are rescheduled. Its containers may still be serving, so
-other nodes keep their open connections to them as long as the machine answers probes (`NodeStatus.answers`). Once it
-stops answering, the tasks are marked as lost in the network tables (`Member.lost`), and the connections are reset."""
+A node whose agent misses its heartbeats is DOWN, and its tasks are rescheduled. The node's containers may still be
+serving requests, so other nodes keep their open connections to those containers as long as the machine answers probes
+(`NodeStatus.answers`). Once the machine stops answering, the other nodes are told that its tasks are lost
+(`Member.lost`), and they reset those connections."""
 
 from __future__ import annotations
 

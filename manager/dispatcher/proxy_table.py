@@ -63,8 +63,9 @@ def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> t
 
 
 class _Ports(NamedTuple):
-    """The container ports that one version of a service's spec specifies: that of its first published TCP port, and
-    that of each route. 0 means that none is specified."""
+    """The container ports in one version of a service's spec. `published` is the target port of the service's first
+    published TCP port, and `route_ports` has the target port of each of its reverse proxy routes. 0 means that no port
+    is specified."""
 
     published: int
     route_ports: tuple[int, ...]
@@ -144,8 +145,9 @@ class ProxyTracker:
         self._stale_tls = True
 
     def refresh(self, view: View) -> ProxyTable | None:
-        """Update the entries that the changes passed to `note` affect, from the cluster state in `view`. Returns a
-        table with only the differences, or None if there are none."""
+        """Bring the reverse proxies' routing table up to date with the cluster state in `view`. Only the entries
+        affected by changes that were reported through `note` are recomputed. Returns a table with only the differences,
+        or None if there are none."""
         services, removed_services = _update(self._services, self._read_services(view), self._stale)
         change = ProxyTable(services=services, removed_services=removed_services)
         if self._stale_tls:

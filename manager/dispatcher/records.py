@@ -82,9 +82,9 @@ def shift_down_times(tx: Transaction, clock_jump: float) -> None:
     """Correct the stored times at which nodes went down, after the leader's clock jumped forward by `clock_jump`
     seconds.
 
-    Otherwise those nodes would seem to have been down for longer, and their volumes would fail over too early. A
-    partitioned node must stop its tasks before the failover, and it uses its own clock to decide when
-    (`node_agent.fence`)."""
+    Otherwise those nodes would seem to have been down for longer, and their services would be started from volume
+    replicas on other nodes too early. A node that is merely cut off might then still be writing to the same volumes,
+    because it stops its tasks only after a timeout on its own clock (`node_agent.fence`)."""
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
             tx.put(replace(node, status=replace(node.status, since=node.status.since + clock_jump)))
@@ -112,8 +112,10 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:
-    """Merge an agent's report into the stored status. The observed state only moves forward, and an exited task keeps
-    its final status, except that it may still become REMOVE or ORPHANED."""
+    """Return the task status to store, given the stored status (`old`) and the one that the agent reported (`new`).
+
+    A report of an earlier lifecycle state is ignored. Once a task has exited, all reports are ignored except those with
+    the state REMOVE or ORPHANED."""
     if new.state < old.state:
         return old
     if TaskState.RUNNING < old.state < TaskState.REMOVE and new.state < TaskState.REMOVE:

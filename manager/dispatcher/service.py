@@ -78,9 +78,11 @@ STALL_THRESHOLD = 0.1
 NEW_LEADER_GRACE = 2.0
 """After a leader change, a node must register within this multiple of the usual heartbeat grace period."""
 RESTART_GRACE = 15.0
-"""Additional seconds before a node is marked down if its agent's connection was closed, or its machine still answers
-probes. Either shows that the machine is alive. Its supervisor will then restart the agent, and the new agent process
-takes over the running containers."""
+"""Additional seconds to wait before marking a node as down, when only its agent seems to have failed.
+
+This applies if the agent's connection was closed (rather than timing out) or the machine still answers probes, since
+either shows that the machine is alive. The process supervisor on that machine will restart the agent, and the new agent
+process takes over the running containers."""
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
@@ -242,8 +244,8 @@ class Dispatcher:
         return len(self._sessions) == 1 and len(list(islice(self._controller.state.view.nodes(), 2))) == 1
 
     def _announce_period(self, session: Session) -> float:
-        """Return the heartbeat period to send to the agent. The agent adopts it after its next heartbeat, so until then
-        the longer of the old and new periods applies."""
+        """Return the heartbeat period to send to the session's agent. The agent switches to a new period only after its
+        next heartbeat, so until then the leader allows it the longer of the old and new periods."""
         period = self._period()
         session.period = max(session.period, period)
         return period
@@ -342,8 +344,8 @@ class Dispatcher:
         return node.status.addr if node is not None else ""
 
     def _agent_expected(self, node_id: str, *, registered: bool) -> bool:
-        """Return whether an agent that missed its heartbeats is expected back: it announced a restart, or is still
-        looking for the new leader."""
+        """Return whether an agent that missed its heartbeats is expected back. It is if it recently announced that it
+        would restart, or if the leader has just changed and the agent has not `registered` with the new one yet."""
         node = self._controller.state.view.get(Node, node_id)
         announced = node.status.restarting_since if node is not None else 0.0
         if announced and abs(self._clock.now() - announced) < ANNOUNCED_RESTART_GRACE:

@@ -1,6 +1,8 @@
-"""Maintains the network tables and the ingress table incrementally.
+"""Incrementally maintains the routing data that the leader sends to nodes: a *network table* for each network (the
+attached tasks with their addresses and DNS names), and the *ingress table* (the routing mesh's published ports).
 
-Each table is built once and shared by all nodes as the same object, so that the sender can encode it once."""
+Each table is built once, and the updates for all nodes refer to that same object, so it needs to be serialized only
+once."""
 
 from __future__ import annotations
 
@@ -204,8 +206,9 @@ class IngressTable:
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
     def refresh(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
-        """Update the table from the cluster state. `services` maps the id of each service to update to the ids of its
-        tasks that may have changed. Returns whether the table changed."""
+        """Update this table of routing mesh ports from the cluster state, and return whether it changed. The keys of
+        `services` are the ids of the services to update, and each value lists the ids of that service's tasks that may
+        have changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
         if not changed:
             return False
@@ -215,8 +218,8 @@ class IngressTable:
         return True
 
     def replace(self, other: IngressTable) -> None:
-        """Replace this table's content with that of a rebuilt table. If the content differs, nodes are sent the whole
-        table instead of an incremental change."""
+        """Replace this table of routing mesh ports with `other`, which was rebuilt from scratch. If the two differ, a
+        version number is skipped, so that nodes are sent the whole table instead of an incremental change."""
         same = other.value == self.value and other.network_id == self.network_id
         number = self.number if same else self.number + 2
         vars(self).update(vars(other))

@@ -27,8 +27,8 @@ def is_dispatched(task: Task) -> bool:
 
 
 def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
-    """Return the new tasks that will replace `tasks` and need a preflight check (pull images, check mounts). The node
-    of the old task runs that check."""
+    """Return the new tasks that are to replace `tasks` and need a preflight check. In that check, the old task's node
+    tests whether the new task could start (it pulls images and checks mounts) before the old task is stopped."""
     named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
     return [successor for successor in named if successor is not None and live(successor)]
 

@@ -78,9 +78,11 @@ class Authority:
     # ---------------------------------------------------------------------------------------- rotation
 
     def begin_rotation(self, cluster: Cluster, request: RotateCARequest) -> Cluster:
-        """Start a rotation of the root CA, and return the cluster record with the pending new root. It replaces any
-        rotation in progress; a request for the current root cancels the rotation in progress instead. Raises Invalid or
-        Conflict if the new root is unusable. Blocks if it calls an external CA."""
+        """Start a rotation of the root CA, and return the cluster record with the pending new root. Blocks if it calls
+        an external CA. Raises Invalid or Conflict if the new root is unusable.
+
+        If a rotation is already in progress, the new one replaces it. Requesting the cluster's current root as the new
+        root cancels the rotation in progress."""
         now = self._clock.now()
         spec = cluster.spec
         if request.cert_expiry:
@@ -109,8 +111,9 @@ class Authority:
     def _check_new_root(
         self, cluster: Cluster, new: pki.KeyPair, cas: Sequence[ExternalCA], cross_signed: str, now: float
     ) -> None:
-        """Check that nodes will trust what the new root signs, before anything depends on it. Raises Invalid, or
-        Unavailable if the external CA does not sign."""
+        """Before a root CA rotation starts, check with a trial certificate that nodes will accept certificates signed
+        by the `new` root. Raises Invalid if they would not, or Unavailable if an external CA holds the root's key and
+        fails to sign the trial certificate."""
         if new.key:
             tls_check.check_root(new, now, chain=cross_signed, before=cluster.root_ca.cert)
             return

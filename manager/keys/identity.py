@@ -34,9 +34,11 @@ async def follow_certificate(
     take: Callable[[TLS], Awaitable[None]],
     restart: Callable[[], Awaitable[None]],
 ) -> None:
-    """Watch this node's certificate files forever. Calls `take` with the new files when they have changed, and
-    `restart` when etcd must be restarted to load changed root CAs. The files are compared with those that etcd
-    currently uses, rather than with the previous check, because a renewal or an etcd restart can happen at any time."""
+    """Poll this node's certificate files forever. Calls `take` with the files' contents when they have changed, and
+    `restart` when etcd must be restarted to load changed root CAs.
+
+    A change is detected by comparing the files with the certificates that etcd currently uses. Comparing them with the
+    previous poll would be unreliable, because a renewal or an etcd restart can happen at any time."""
     while True:
         await asyncio.sleep(in_step(CERTIFICATE_CHECK))
         found = node_tls(config)

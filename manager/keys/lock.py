@@ -62,8 +62,10 @@ class Vault:
 
     @property
     def locked(self) -> bool:
-        """Whether the keys on disk are encrypted, so that the unlock key is needed. False if enabling autolock was
-        interrupted before the unencrypted key file was deleted; the next `follow` call then finishes enabling it."""
+        """Whether this manager's keys on disk are encrypted (autolock), so that the unlock key is needed to read them.
+
+        If a crash while autolock was being enabled left both the encrypted and the unencrypted key file, this is False.
+        The next call of `follow` then finishes enabling autolock."""
         return self._locked.exists() and not self._seal_key.exists()
 
     def load(self) -> Sealer:
@@ -71,8 +73,11 @@ class Vault:
         return Sealer.load(self._seal_key)
 
     def open(self, text: str) -> Sealer:
-        """Unlock the keys: return the store's key, and write the node's key for the agent. Raises Invalid for a
-        malformed key, PermissionDenied for the wrong one, and Fatal if the file is unreadable."""
+        """Decrypt this manager's keys with the autolock unlock key `text`. Returns the store's encryption key, and
+        writes the node's private key to the file from which the agent reads it.
+
+        Raises Invalid if the unlock key is malformed, PermissionDenied if it is the wrong one, and Fatal if the
+        encrypted key file is unreadable."""
         key = parse(text)
         try:
             data = Sealer(key).open(self._locked.read_bytes())

@@ -35,8 +35,9 @@ def trust_of(ca: RootCA) -> str:
 
 
 NO_CERTIFICATE: Mapping[str, Any] = {"certificate_serial": "", "certificates": ()}
-"""The field values that clear the certificates from a node's record after they were revoked. The node's agent then
-requests a new certificate. The values are typed `Any` because their types differ."""
+"""The field values with which to clear the certificates from a node's record after those certificates were revoked.
+When the node's agent sees the cleared fields, it requests a new certificate. The values are typed `Any` because their
+types differ."""
 
 
 def issued(node: Node, identity: pki.Identity, now: float) -> Node:

@@ -178,8 +178,8 @@ class EtcdProcess:
         )
 
     def set_revoked(self, serials: Iterable[str], now: float) -> None:
-        """Set the certificates (hexadecimal serial numbers) that etcd rejects. It rereads the list for each connection,
-        and the list survives restarts."""
+        """Write the list of revoked certificates that etcd must reject, given their hexadecimal serial numbers. etcd
+        rereads the list for each connection, and the list survives restarts."""
         # etcd does not verify the list's signature, so our own key is enough; most managers never decrypt the CA's.
         signer = KeyPair(self.tls.cert, self.tls.key)
         self._write_revoked(revocation_list(signer, serials, now))
@@ -311,8 +311,8 @@ class EtcdProcess:
         return IdleDeadline(seconds, lambda: any_busy([self.pid] if self.pid else []))
 
     def _log_hint(self) -> str:
-        """Return a hint for error messages with the path and last line of etcd's log. The line is quoted because a
-        failed `init` deletes the log file."""
+        """Return text to append to an error message, with the path and the last line of etcd's log. The path alone
+        would not be enough, because `pyswarm init` deletes the log file when it fails."""
         last = self._new_log().strip().rpartition("\n")[2]
         return f"etcd's log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
 

@@ -48,12 +48,14 @@ async def join(
     progress: Callable[[str], None] = log.info,
     timeout: float = _JOIN_TIMEOUT,
 ) -> EtcdProcess:
-    """Join the Raft group as a voting member, starting from scratch or resuming an interrupted attempt. Before etcd
-    first starts, `save_response` is called with the leader's response, which has the store's encryption keys.
-    `addresses` are this manager's join and API addresses.
+    """Join the Raft group as a voting member, starting from scratch or resuming an interrupted attempt. Returns the
+    running etcd, which the caller supervises and stops.
 
-    Returns the running etcd, which the caller supervises and stops. Raises Conflict or PermissionDenied if the other
-    managers refuse, Unavailable after `timeout`, or MemberRemoved if the membership was lost."""
+    Before etcd first starts, `save_response` is called with the leader's response to the join request, which has the
+    store's encryption keys. `addresses` are the two addresses at which this manager serves joining nodes and the API.
+
+    Raises Conflict or PermissionDenied if the other managers refuse, Unavailable after `timeout`, or MemberRemoved if
+    this manager is removed from the group meanwhile."""
     if not is_initialized(config):
         join_addr, api_addr = addresses
         _, version = await find_etcd()
@@ -106,8 +108,9 @@ def stored_member_id(config: EtcdConfig) -> str:
 
 
 def _clear_foreign_data(config: EtcdConfig, member_id: str) -> None:
-    """Ensure that etcd's data directory is empty, unless its data belongs to this member id. A previous member's data
-    is moved to the directory `former`, and kept until the node leaves or is demoted."""
+    """Ensure that etcd's data directory is empty, unless its data belongs to the etcd member `member_id`. Data from an
+    earlier membership of this node is moved to a directory named "former", where it stays until the node leaves the
+    cluster or is demoted."""
     if stored_member_id(config) == member_id:
         return
     directory = config.directory
@@ -143,9 +146,11 @@ async def watch_membership(
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
-    """Return once the other managers report that this manager was removed from the Raft group. They are asked whenever
-    the local etcd has no leader, which is how a removal appears locally, because the group no longer talks to a removed
-    member. `others` returns whether there are any other managers."""
+    """Return once the other managers report that this manager was removed from the Raft group.
+
+    The group stops talking to a removed member, so the only local sign of a removal is that this manager's etcd has no
+    leader. Whenever that is the case, the other managers are asked. `others` returns whether there are any other
+    managers."""
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():

@@ -109,9 +109,11 @@ class Membership:
         )
 
     async def follow(self, own: str, period: float = 5.0) -> None:
-        """Keep the etcd client's endpoints in sync with the voting members, with this manager's member (`own`) first.
-        Runs forever. With a single member it does not poll, because other members can then only join through this
-        object."""
+        """Keep the etcd client's endpoints in sync with the Raft group's voting members, with this manager's member
+        (`own`) first. Runs forever.
+
+        The member list is polled every `period` seconds, unless there is only one member. In that case, only this
+        `Membership` object can add another, and it wakes this loop when it does."""
         while True:
             self._changed.clear()
             pause: float | None = period
@@ -137,8 +139,8 @@ class Membership:
 
     @contextlib.contextmanager
     def _changing(self) -> Generator[None]:
-        """Wrap a membership change: turn etcd's temporary refusals into Unavailable with a readable message, and wake
-        `follow` afterwards."""
+        """Wrap code that changes the Raft membership. If etcd refuses the change temporarily, raise Unavailable with a
+        readable message. Afterwards, wake the `follow` loop, which updates the etcd client's endpoints."""
         try:
             yield
         except (Unavailable, Conflict) as error:
@@ -276,8 +278,8 @@ def _addresses(members: Iterable[MemberState], first: str) -> list[str]:
 
 
 def plan(member_id: str, name: str, members: Iterable[MemberState]) -> JoinPlan:
-    """Return the settings with which a newly added etcd member must start. The member has no name in `members` yet, so
-    `name` is filled in as etcd requires."""
+    """Return the settings with which the newly added etcd member `member_id` must start, including the names and URLs
+    of all `members`. etcd lists a member without a name until it has started, so `name` is used for the new one."""
     urls = {name if m.id == member_id else m.name or m.id: m.peer_url for m in members}
     return JoinPlan(member_id, urls)
 

@@ -56,8 +56,9 @@ class Resign(Exception):
 
 
 class RoleManager:
-    """Keeps Raft membership in line with the node records, and their manager status up to date. It also implements the
-    gRPC service `Raft`, whose callers have manager certificates."""
+    """Adds and removes Raft members to match the nodes' roles, and keeps the manager status in each node's record up to
+    date. This class also implements the gRPC service `Raft`, which only callers with a manager's certificate can
+    use."""
 
     def __init__(
         self,
@@ -71,11 +72,14 @@ class RoleManager:
         on_single_manager: Callable[[bool], Awaitable[None]] = _ignore_single_manager,
         period: float = CHECK_PERIOD,
     ) -> None:
-        """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
+        """Set up the role manager, which runs on the leader.
+
+        `nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
         store's encryption keys.
 
-        `own` is the node id of this manager, the leader. If this manager must be removed from the Raft group, `run`
-        raises Resign, so that the next leader removes it. With `own=""`, it removes its own member instead.
+        `own` is this manager's node id. If this manager must itself be removed from the Raft group, `run` raises Resign
+        to give up leadership, and the next leader does the removal. With `own=""`, this manager does the removal
+        itself.
 
         `on_single_manager` is called with True when this becomes the only manager, and with False before another
         manager is added."""

@@ -88,9 +88,10 @@ def next_step(
     joiners: Iterable[Joiner] = (),
     late: Collection[str] = (),
 ) -> Step | None:
-    """Return the next change to the Raft membership. Returns None if no change is needed, or if none would keep a
-    healthy quorum. `late` are the ids of non-voting members (learners) whose time to catch up is over. Nothing is
-    changed while no manager node is known."""
+    """Return the next change that brings the Raft membership in line with the nodes' roles. Returns None if no change
+    is needed, if every needed change would leave the group without a healthy quorum, or if `nodes` includes no manager.
+
+    `late` are the ids of the non-voting members (learners) that have exceeded their time limit for joining."""
     managers = _managers(nodes)
     if not managers:
         return None
@@ -144,8 +145,8 @@ def _to_promote(members: Sequence[MemberState], managers: set[str]) -> Promote |
 
 
 def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> Step | None:
-    """Return the next membership change for the managers that are waiting to join, one at a time. If a manager has lost
-    its data, its old member is removed first."""
+    """Return the next Raft membership change for the managers that are waiting to join, which are added one at a time.
+    If one of them is rejoining after losing its etcd data, its old etcd member is removed before a new one is added."""
     for joiner in joiners:
         if existing_member(joiner, members) is not None:
             continue
@@ -163,8 +164,11 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
 
 
 def with_addresses(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
-    """Return the joining manager's node record with its addresses filled in, if the record lacks them. Its agent
-    reports them too, but the other managers could be lost before it does."""
+    """Return the node record of a manager that is joining the Raft group, updated with that manager's addresses. The
+    list is empty if there is nothing to update.
+
+    The node's agent also reports these addresses, but only later, and the other managers could fail before that report
+    is stored."""
     if not joiner.api:
         return []
     own = [(node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id]

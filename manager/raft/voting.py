@@ -88,8 +88,10 @@ def manager_caller(config: NodeConfig) -> joining.CallManager:
 
 async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     """Join the Raft group, and return the running etcd and the store's encryption key. Returns None if this manager is
-    already a member or starts a new cluster. Retries for as long as the other managers refuse; if the node was demoted
-    meanwhile, its agent stops this process."""
+    already a member or starts a new cluster.
+
+    If the other managers refuse, this retries indefinitely. Should they refuse because this node has been demoted, the
+    node's agent ends the retries by stopping the manager process."""
     member = etcd_config(config)
     if joining.is_initialized(member) or bootstrap.is_first(config.state):
         return None

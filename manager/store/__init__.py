@@ -93,8 +93,8 @@ class Listing:
 
 
 UntilGone = Callable[[str], Awaitable[None]]
-"""A function that returns once an election candidate's process appears to be gone. If it is wrong, a live leader loses
-leadership, which is safe."""
+"""A function that takes the name of a candidate in the leader election, and returns once that candidate's process
+appears to be gone. A false alarm is safe: at worst, a live leader loses its leadership."""
 
 
 class Records(Protocol):
@@ -125,9 +125,10 @@ class Store(Records, Protocol):
         """Enter the leader election as `candidate`, and wait until elected. Leaving the context manager resigns
         immediately.
 
-        Candidates become leader in the order in which they entered, and each holds a lease. Such a lease is revoked,
-        instead of waiting for it to expire, in two cases: an earlier process with the same `candidate` name left it
-        behind, or `until_gone` reports that the process of a candidate ahead of this one is gone."""
+        Candidates become leader in the order in which they entered. Each holds a lease, and drops out when that lease
+        expires. To save waiting, this call revokes another candidate's lease in two cases: if an earlier process with
+        the same `candidate` name left it behind, or if `until_gone` reports that the process of a candidate ahead of
+        this one is gone."""
         ...
 
     async def leader(self) -> str | None:
@@ -160,7 +161,8 @@ class Leadership(Protocol):
         ...
 
     async def set_lease_ttl(self, min_ttl: float) -> None:
-        """Change the leadership lease so that it lasts `min_ttl` seconds without renewal (longer in a large store). A
-        longer lease is renewed less often, but delays failover. Waits while the store is unreachable. Raises Deposed if
-        leadership is lost."""
+        """Set how long the leader's lease lasts without being renewed: at least `min_ttl` seconds, and more if the
+        store holds many objects. A longer lease needs fewer renewals, but delays the replacement of a failed leader.
+
+        Waits while the store is unreachable. Raises Deposed if leadership is lost."""
         ...

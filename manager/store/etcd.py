@@ -48,8 +48,9 @@ _FIRST_PAGE = 128
 _PAGE = 2000
 _PAGE_BYTES = 16 * 1024 * 1024
 _ATTEMPTS = 4
-"""The maximum number of attempts for a commit that etcd rejects for a recoverable reason: an object is being renamed,
-or the election key was written meanwhile (see `_settle`)."""
+"""The maximum number of attempts for a commit that etcd rejects for a recoverable reason. There are two such reasons:
+the commit renames an object, whose old name must first be looked up; or the leader's election key, whose version every
+commit checks, was rewritten meanwhile (see `_settle`)."""
 
 
 class Seal(Protocol):
@@ -73,8 +74,9 @@ class EtcdStore:
         self._seal = seal
         self._keys = Keys(prefix)
         self._writes: dict[str, int] = {}
-        """The number of times that each of this process's election keys has been written. A commit succeeds only if
-        etcd has the same count, so writing the key again invalidates any delayed commit (see `_settle`)."""
+        """The number of times that each of this process's leader election keys has been written in etcd. Every commit
+        is conditional on that count, so writing the key once more makes etcd reject any commit that is still in transit
+        (see `_settle`)."""
         self._uncertain_terms: set[str] = set()
         """The election keys (one per leadership term) under which a commit timed out, so that it is unknown whether
         etcd applied that commit."""
@@ -234,9 +236,11 @@ class EtcdStore:
         steps: Sequence[NameStep],
         fence: Fence | None,
     ) -> bool:
-        """Find out why etcd rejected a transaction. Raises the error for a version conflict or lost leadership.
-        Otherwise returns whether an object is being renamed, in which case its old name must be looked up before a
-        retry."""
+        """Find out from etcd's `answer` why it rejected a transaction. Raises an error if leadership was lost, an
+        object's version has changed or a name is taken.
+
+        Otherwise the transaction can be retried. Returns True if it failed because it renames an object, in which case
+        the caller must first look up that object's old name."""
         found = iter([next(iter(r.response_range.kvs), pb.KeyValue()) for r in answer.responses])
         if fence is not None:
             key = next(found)

@@ -199,7 +199,8 @@ class _Endpoint:
         return answer
 
     async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
-        """Send a write to this etcd member like `unary`, but give up early if it will never get a response.
+        """Send a write request to this etcd member, but give up before the `timeout` if no response can be expected any
+        more.
 
         If etcd's leader dies after a follower has forwarded a write to it, the follower leaves the client waiting. A
         slow write is therefore abandoned once the Raft term has changed or the member stops responding. A write that is
@@ -257,8 +258,9 @@ class EtcdClient:
         return self._closed
 
     async def configure(self, endpoints: Sequence[str] | None = None, tls: TLS | None = None) -> None:
-        """Switch to other endpoints or another certificate (None keeps the current ones). Open watches fail over, and
-        calls get a second to finish."""
+        """Switch the client to other etcd `endpoints` or another `tls` certificate; None leaves that setting unchanged.
+        On connections that are closed as a result, calls in progress get one second to finish, and watches resume on
+        another connection."""
         same_tls = tls is None or tls == self._tls
         self._tls = tls if tls is not None else self._tls
         self._addresses = tuple(endpoints) if endpoints is not None else self._addresses
@@ -312,9 +314,10 @@ class EtcdClient:
         timeout: float | None = None,
         attempt: float = ATTEMPT_TIMEOUT,
     ) -> ResponseT:
-        """Send a request and return the response, or raise the translated error. A `repeatable` request goes to the
-        next endpoint after a failure or `attempt` seconds. Any other is resent only if it was rejected before being
-        processed."""
+        """Send a request to etcd and return the response. etcd's errors are raised as pyswarm's exceptions.
+
+        A request that is safe to repeat (`repeatable`) is sent to the next endpoint if it fails or gets no response in
+        `attempt` seconds. Any other request is resent only if etcd rejected it without processing it."""
 
         def send(endpoint: _Endpoint, left: float) -> Awaitable[ResponseT]:
             if repeatable:

@@ -98,8 +98,10 @@ class Election:
                 await asyncio.sleep(_RETRY)
 
     async def _move_key(self, fence: Fence, lease: _Lease) -> None:
-        """Attach the leader's election key to another lease. Every commit checks how often that key has been written,
-        and this is one more write, so etcd rejects concurrent commits once and the store resends them."""
+        """Attach the leader's election key in etcd to another lease.
+
+        This increases the key's version, and every commit is conditional on that version. etcd therefore rejects any
+        commit that is in transit at that moment, and `EtcdStore` resends it."""
         key = fence.key.encode()
         put = pb.PutRequest(key=key, ignore_value=True, lease=lease.id)
         request = pb.TxnRequest(
@@ -146,8 +148,9 @@ class Election:
             return queued.result() if queued.done() and not lost.done() else None
 
     async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
-        """Register as a candidate behind the existing ones, and wait until each of them is gone. Returns None if etcd
-        no longer has this candidate's lease, which the renewing thread may not have noticed yet."""
+        """Enter the leader election behind the existing candidates, wait until all of them are gone, and return the
+        fencing token. Returns None if etcd no longer has this candidate's lease; that can show here before the thread
+        that renews the lease notices it."""
         key = self._keys.candidate(lease)
         while True:
             try:
@@ -191,8 +194,9 @@ class Election:
             deleted.result()
 
     async def _evict(self, lease: int) -> None:
-        """Revoke a dead candidate's lease. It is retried, because etcd's members may be electing their own leader and
-        lose requests meanwhile."""
+        """Revoke the lease of an election candidate whose process is dead. The request is retried until it succeeds,
+        because etcd's members may be electing a new Raft leader at the same time, and can lose requests while they
+        do."""
         request = pb.LeaseRevokeRequest(ID=lease)
         while True:
             with contextlib.suppress(Unavailable, NotFound):
@@ -384,8 +388,9 @@ class _EtcdLeadership:
         self._lease = lease
         self._confirm = confirm
         self._confirmations = SingleFlight[int, None]()
-        """The pending requests with which `confirm` checks leadership. The key is the value of `_requests_sent` when a
-        call starts, so only calls that start before a request is sent share that request."""
+        """The pending etcd requests with which `confirm` checks that this manager is still the leader. Concurrent
+        `confirm` calls share a request if they use the same key, which is the number of requests sent so far
+        (`_requests_sent`). A call therefore never shares a request that was sent before the call started."""
         self._requests_sent = 0
         self._lock = asyncio.Lock()
 

@@ -27,9 +27,11 @@ LOOP_CHECK_PERIOD = 3.0
 """Seconds between checks that the event loop is alive."""
 
 CLOSE_STREAM_INTERVAL, MAX_INTERVAL = 5.0, 10.0
-"""Two limits on the seconds between lease renewals. If the interval is at least `CLOSE_STREAM_INTERVAL`, the gRPC
-stream is closed between renewals, because gRPC polls an open stream five times a second. `MAX_INTERVAL` is the maximum
-interval, so that the event loop is checked in time."""
+"""Two thresholds for the interval, in seconds, between renewals of an etcd lease.
+
+If the interval is at least `CLOSE_STREAM_INTERVAL`, the gRPC stream is closed between renewals, because gRPC polls an
+open stream five times a second. The interval never exceeds `MAX_INTERVAL`, because the thread that renews the lease
+also checks between renewals whether the manager's event loop has hung."""
 
 Connect = Callable[[int], grpc.Channel]
 """A function that returns a channel to an etcd endpoint. Its argument counts the attempts, so that each attempt uses
@@ -40,9 +42,10 @@ class Renewals:
     """Renews an etcd lease from a thread until `close` is called. If the lease is gone or cannot be renewed in time,
     the `lost` callback is called once and renewals stop.
 
-    The lease's expiry is measured from when the last successful renewal was *requested*, so it is never later here than
-    in etcd. After the expiry, one last renewal is attempted, in case the delay was a stall of this process and the
-    lease still exists. That is safe, because etcd rejects a deposed leader's writes."""
+    This class counts the lease's lifetime from when the last successful renewal was *requested*, so it never expects
+    the lease to last longer than etcd does. When that time is up, it attempts one last renewal, in case this process
+    was merely stalled and the lease still exists. Reporting the loss that much later is safe, because etcd rejects the
+    writes of a leader that has lost its lease."""
 
     def __init__(
         self,

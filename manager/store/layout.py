@@ -115,8 +115,8 @@ def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> l
 
 
 def has_name_conflict(changes: Sequence[Change]) -> bool:
-    """Return whether two existing objects in the changes have the same name. At least one of them is then being
-    renamed, and only the store knows which."""
+    """Return whether the changes give the same name to two objects that already exist. Names are unique, so at least
+    one of the two is being renamed; finding out which one requires reading their current names from the store."""
     seen: set[tuple[Kind, str]] = set()
     for change in changes:
         if change.obj.meta.version and (name := unique_name(change.obj)):

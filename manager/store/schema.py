@@ -1,8 +1,9 @@
-"""Checks whether this version may read and write the stored state's schema. Does no I/O.
+"""Checks whether this version of pyswarm may read and write the stored cluster state, by the schema number in the
+cluster record. Does no I/O.
 
-New fields and kinds of object do not change the schema: missing fields read as their defaults, and unknown fields are
-preserved (`pyswarm.transport.message`). The schema changes only when an older version would do harm with a newer one's
-data. The leader then raises the number in the cluster record, once all managers support it."""
+New fields and kinds of object do not need a new schema number: missing fields read as their defaults, and unknown
+fields are preserved (`pyswarm.transport.message`). A new number is needed only when an older pyswarm would do harm with
+a newer one's data. The leader may store a new number only once all managers support it."""
 
 from __future__ import annotations
 
