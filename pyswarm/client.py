@@ -355,19 +355,20 @@ class Client:
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def bind(self, volume: Volume, node: str) -> Volume:
-        """Declare that the volume's data is on `node` (a name or id), without copying anything. The tasks that mount
-        the volume then move to that node. With "", the volume has no home node, and its tasks may start on any node."""
+        """Make `node` (a name or id) the volume's home node, the node on which the cluster expects its data. No data is
+        copied. The tasks that mount the volume then move to that node. If `node` is "", the volume has no home node,
+        and its tasks may start on any node."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node)
         return await self._update_unless_changed(volume, request, "node_id", "move")
 
     async def _update_unless_changed(
         self, read: ObjectT, request: UpdateRequest, *guarded_fields: str
     ) -> ObjectT:
-        """Send an update request for an object, given as `read` in the state in which the caller read it. Raises
-        Conflict only if one of the `guarded_fields` has changed since then.
+        """Send an update request for an object. `read` is the object as the caller last read it. Raises Conflict only
+        if one of the `guarded_fields` has changed since then.
 
-        If only other fields have changed, the request is retried with the new version. This is needed because status
-        changes, such as a node's health, an update's progress or a volume's replicas, also increment an object's
+        If only other fields have changed, the request is retried with the object's new version. This is needed because
+        status changes, such as a node's health, an update's progress or a volume's replicas, also increment an object's
         version."""
 
         def over(now: ObjectT) -> UpdateRequest:
@@ -625,9 +626,9 @@ QUIET = 1.0
 
 
 REPLAY = 10.0
-"""Seconds without an event after which a client stops waiting for the `replayed` event, which marks the end of the past
-events. Managers of older versions never send that event. Used instead of `QUIET` when the client has requested the
-event."""
+"""A timeout in seconds for a client that has asked the manager to send a `replayed` event after the past events. If no
+event arrives for this long, the client assumes that it has all past events, because managers of older versions never
+send `replayed`. A client that has not asked for that event uses the timeout `QUIET` instead."""
 
 
 async def ending(

@@ -64,9 +64,11 @@ async def end(*works: asyncio.Future[Any] | None) -> None:
 
 
 async def run_isolated(work: Awaitable[A]) -> A:
-    """Run `work` in a separate task and return its result. Use this when the caller continues after `work` fails.
-    Before Python 3.13, a task group that exits with an error loses a simultaneous cancellation; here the caller is
-    still cancelled."""
+    """Run `work` in a separate asyncio task and return its result. Use this if the caller catches the errors of `work`
+    and continues.
+
+    Before Python 3.13, a `TaskGroup` that exits with an error swallows a cancellation that arrives at the same moment.
+    With `work` in its own task, a `TaskGroup` inside it cannot swallow the caller's cancellation."""
     async with run_concurrently(work) as (future,):
         await until_first(future)
         return future.result()

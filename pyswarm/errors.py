@@ -143,8 +143,9 @@ def class_name(error: BaseException) -> str:
 
 
 def kind_name(error: BaseException) -> str:
-    """Return the name of the error's class if it is one of the newer subclasses (`_KINDS`), and otherwise "". It is
-    sent to other processes together with the name of the base class (`class_name`)."""
+    """Return the name of the error's class if it is a subclass that older releases do not know (see `_KINDS`), and
+    otherwise "". When an error is sent to another process, this name accompanies the name of a base class that all
+    releases know (see `class_name`)."""
     return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
 
 

@@ -111,8 +111,8 @@ MOVED_NAMES: Mapping[tuple[str, str], str] = {
     ("pyswarm.concurrency", "ending"): "pyswarm.host.subprocesses",
     ("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date",
 }
-"""Maps (old module, name) to the new module, for single functions and classes that have moved. The old module cannot
-simply import them, because that would create an import cycle."""
+"""Maps (old module, function or class name) to the new module, for single functions and classes that have moved. The
+old module cannot simply import them from the new one, because that would create an import cycle."""
 
 
 def moved_names(module: str) -> Callable[[str], Any]:

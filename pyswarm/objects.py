@@ -177,13 +177,13 @@ class NodeDescription(Message):
     findings: tuple[Finding, ...] = ()
     """The problems that the node's agent has found."""
     volumes: tuple[str, ...] = ()
-    """The named volumes that held data on this node when the agent connected. The managers use this list to find data
-    for which they have no recorded home node: volumes of removed stacks, and volumes from versions that did not record
-    it."""
+    """The named volumes that held data on this node when its agent connected. The managers use this list to locate a
+    volume's data if they have no record of which node holds it. That is the case for volumes of removed stacks, and for
+    volumes created by pyswarm versions that kept no such record."""
     volume_filesystem: str = ""
-    """The type of the file system that holds the node's volumes. Agents before 0.3.0 report "", which also tells the
-    managers that the agent can neither transfer only the changed blocks of a file nor snapshot several volumes at
-    once."""
+    """The type of the file system that holds the node's volumes. Agents before 0.3.0 report "". The managers also take
+    "" to mean that the agent lacks two features: transferring only the changed blocks of a file, and taking a snapshot
+    of several volumes at once."""
     volume_reflinks: bool = False
     """Whether the file system that holds the node's volumes can clone files (reflinks). If so, a volume's snapshot
     pauses its containers only briefly."""
@@ -312,11 +312,11 @@ class UpdateStatus(Message):
     """The number of slots (replicas) that had to be replaced when the update started. `max_failure_ratio` is a share of
     this number."""
     reason: Reason | None = None
-    """The update's current state, as a `Reason` whose cause says what blocks the update or made it fail. The field
-    `message` begins with this reason's text."""
+    """A structured explanation (`Reason`) of the update's current state. If the update is blocked or has failed, a
+    nested reason gives the cause. The plain text field `message` begins with this reason's text."""
     stop_first: Reason | None = None
-    """Why an update with `order: start-first` is stopping old tasks first after all. The field `message` ends with this
-    reason's text."""
+    """Why the update is stopping old tasks before it starts their replacements, although its order is `start-first`.
+    The plain text field `message` ends with this reason's text."""
     rollback_reason: Reason | None = None
     """Why the rollback began. It is kept after the rollback has completed."""
     canary_untested: Reason | None = None
@@ -328,8 +328,9 @@ class JobStatus(Message):
     iteration: int = 0
     last_execution: float = 0.0
     scheduled_since: float = 0.0
-    """When the job's cron schedule was changed, if that was after its last run. Times of the new schedule that lie
-    before this change do not count as missed runs, so no run is started for them."""
+    """The time at which the job's cron schedule was changed, if that was after the job's last run. If the new schedule
+    has run times before this moment, they do not count as missed runs, so the job is not started to catch up on
+    them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -359,11 +360,13 @@ class Service(Message):
     pending_delete: bool = False
     """Set when a user removes the service. Its tasks are shut down, and then the record is deleted."""
     same_updates: int = 0
-    """The number of update requests that did not change the spec. Incrementing it gives the service a new version, as
-    Docker does for every update."""
+    """The number of update requests that did not change the service's spec. Docker gives a service a new version on
+    every update, even one that changes nothing. Incrementing this counter changes the stored record, which has the same
+    effect."""
     in_canary: bool = False
-    """Whether the service's update is in the canary phase. The flag is stored outside `update_status`, because each
-    change of `spec` resets that field, and the canary phase must survive such a change."""
+    """Whether the service's update is in its canary phase, in which the new version gets only a share of the requests.
+    The phase must survive a further change of the service's spec. Such a change resets the field `update_status`, so
+    this flag is stored outside it."""
 
     @property
     def replicas(self) -> int:
@@ -501,8 +504,9 @@ class Task(Message):
     """Whether the task's service had domains when the task was created. Such a task is attached to the ingress network,
     so that the reverse proxy can reach it."""
     preflight_for: str = ""
-    """The id of a replacement task that can be scheduled only after this task has stopped. Before this task is stopped,
-    its node runs a preflight check: it pulls the replacement's image and checks its mounts."""
+    """The id of this task's replacement, if the replacement cannot be scheduled until this task has stopped. Before
+    this task is stopped, its node checks that the replacement could start (a preflight check): it pulls the
+    replacement's image and checks the replacement's mounts."""
 
     @property
     def short_id(self) -> str:
@@ -565,9 +569,9 @@ class VolumeMove(Message):
     """For a restore: the backup that the data comes from. "" for an ordinary move, whose data comes from the home
     node."""
     backup: str = ""
-    """When a whole consistency group is restored: the id of the backup to restore for this volume. The field `snapshot`
-    is then the same for all volumes of the group: it names the backup of one of them, the volume whose id is in the
-    field `group`."""
+    """The id of the backup to restore for this volume, when several volumes are restored together (a consistency
+    group). The field `snapshot` cannot hold it, because in such a restore `snapshot` has the same value for all the
+    volumes: the backup of the one volume whose id is in the field `group`."""
     series: str = ""
     """For a restore: the series of the restored backup (see `VolumeBackups.series`), set once the backup has been
     downloaded. The volume's next backups are added to that series."""
@@ -622,8 +626,9 @@ class RemovedNode(Message):
     id: str
     hostname: str = ""
     down_since: float = 0.0
-    """The Unix time at which the node went down or, if it was still up, was removed. The managers have not answered the
-    node since then, but it may keep running its tasks for a while, until it stops them itself (fencing)."""
+    """The Unix time at which the node went down, or the time of its removal if it was still up then. The node has had
+    no answer from the managers since this time. It may still run its tasks for a while, until it stops them by itself
+    (fencing)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -632,15 +637,18 @@ class Volume(Message):
     meta: Meta = field(default_factory=Meta)
     spec: VolumeSpec = field(default_factory=VolumeSpec)
     node_id: str = ""
-    """The id of the volume's home node, which holds its data. "" for a volume that was never written to, or that is
-    separate on each node. The scheduler sets it when the first task is placed. Afterwards it changes when the volume
-    moves or fails over, or when a user sets it."""
+    """The id of the volume's home node, which holds its data. It is "" if the volume was never written to, or if each
+    node has its own separate volume of this name.
+
+    The scheduler sets the home node when it places the first task that mounts the volume. Afterwards the home node
+    changes when the volume moves or fails over, or when a user sets it."""
     scattered: bool = False
     """Whether several nodes have, or will have, their own independent data for this volume, so that it has no home
     node."""
     anywhere: bool = False
-    """Whether a user has cleared the volume's home node, so that its next task may start on any node, with an empty
-    volume if need be, even though another node still has data for it."""
+    """Whether a user has cleared the volume's home node (the node that holds its data). The next task that mounts the
+    volume may then start on any node. On a node without the data, it gets an empty volume, even if the data still
+    exists elsewhere."""
     move: VolumeMove | None = None
     """The move to another home node that is in progress, if any. The volume's data remains on the current home node
     until the move changes `node_id`."""
@@ -660,8 +668,8 @@ class Volume(Message):
     copy_reason: Reason | None = None
     """Why there are fewer or older copies than the spec asks for."""
     removed_home: RemovedNode | None = None
-    """Details of the volume's home node, set when that node is removed from the cluster. They apply only while
-    `node_id` is still that node's id."""
+    """Details of the node that held the volume's data (its home node), recorded when that node was removed from the
+    cluster. They are out of date once the field `node_id` names a different node."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"
@@ -713,8 +721,8 @@ class StackRevision(Message):
     author: str = ""
     """The name of the user who deployed the revision, as shown in events; "" if the managers created it."""
     author_id: str = ""
-    """The author's user id, if they are a registered user. The steps that the managers take for the revision run with
-    that user's permissions."""
+    """The user id of the revision's author, if the author is a registered user. Whatever the managers later do to carry
+    out the revision, they do with that user's permissions."""
     trigger: RevisionTrigger = "deploy"
     commit: str = ""
     message: str = ""
@@ -746,8 +754,8 @@ class StackRevision(Message):
     job: str = ""
     """The id of the job that is running the first pending `pre_deploy` command."""
     started_early: tuple[str, ...] = ()
-    """The ids of the new services that were created before the rest of the revision was applied, because a `pre_deploy`
-    command depends on them."""
+    """The ids of new services that were created early because a `pre_deploy` command depends on them. The rest of the
+    revision is applied only after its `pre_deploy` commands have run."""
     images: tuple[str, ...] = ()
     """The images that the revision uses. Pruning keeps them, so that the stack can be rolled back to this revision."""
     files: tuple[str, ...] = ()
@@ -976,8 +984,9 @@ class SignedIn(Message):
 class User(Message):
     """A registered user of the cluster.
 
-    Users are stored inside the `Cluster` record for two reasons: all managers watch that record, and managers of older
-    versions, which do not know about users, preserve its unknown fields."""
+    Users are stored in a field of the `Cluster` record, not as separate objects, for two reasons. All managers already
+    watch that record. And managers of older versions, which do not know about users, still preserve them, because they
+    keep the unknown fields of a record."""
 
     id: str
     """The id that the user's certificates and sessions refer to. Changing it revokes all of them."""
@@ -1045,8 +1054,8 @@ class Certificate(Message):
     source: CertificateSource = field(default_factory=CertificateSource)
     """The configured source, from which the next certificate will come."""
     inputs: str = ""
-    """A digest of the settings and secrets that getting the certificate depends on. When it changes, the retry backoff
-    is reset."""
+    """A digest of the settings and secrets that are used to obtain the certificate. Failed attempts to obtain it are
+    retried with a backoff, which is reset when this digest changes."""
     issued_by: CertificateSource | None = None
     """Where `chain` came from; None until there is one."""
     chain: str = ""
@@ -1147,8 +1156,9 @@ class Member(Message):
     lost: bool = False
     """Whether the task's node is down, in which case connections to the task are reset."""
     stack: str = ""
-    """The stack within which the task's own DNS names (`names`) take precedence. For a standalone container, this is
-    its Compose project. `ServiceEntry.stack` does the same for a service's DNS names."""
+    """The task's stack or, for a standalone container, its Compose project. If several stacks on the network use the
+    same DNS name, lookups from this stack prefer this task's names (the field `names`) to those of other stacks.
+    `ServiceEntry.stack` does the same for a service's DNS names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1186,17 +1196,19 @@ class NetworkTable(Message):
     members: tuple[Member, ...] = ()
     services: tuple[ServiceEntry, ...] = ()
     node_addrs: tuple[str, ...] = ()
-    """Ingress network only: the VXLAN endpoints of all nodes, because any node may forward a connection to a task on
-    the receiving node."""
+    """For the ingress network only: the VXLAN endpoints of all nodes. The node that gets this table needs them all,
+    because any node may forward a connection on a published port to one of its tasks."""
     tunnel_ends: tuple[TunnelEnd, ...] = ()
     """Encrypted networks only: the tunnel endpoints of its nodes that have WireGuard, sorted by address."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkChange(Message):
-    """The changes to a network's table since it was last sent to the node.
+    """An incremental update of a `NetworkTable`, the list of a network's tasks (members) and services that the leader
+    sends to a node. It holds the changes since the last message to that node.
 
-    Members are identified by task id and services by id. The network itself is unchanged."""
+    Members are identified by task id, and services by service id. It never changes the `Network` object in the
+    table."""
 
     network_id: str
     members: tuple[Member, ...] = ()
@@ -1227,8 +1239,9 @@ class IngressPort(Message):
     port: PortConfig
     targets: tuple[IngressTarget, ...] = ()
     more_ports: tuple[PortConfig, ...] = ()
-    """Further ports with the same targets. A service with many ports has one entry, so that the table does not grow
-    with ports times tasks. Agents before 0.3.0 get one entry per port instead (see `single_ports`)."""
+    """Further published ports of the service that lead to the same tasks as the field `port`. A service with many ports
+    thus needs only one `IngressPort`, and its tasks are not listed again for every port. Agents before 0.3.0 get one
+    `IngressPort` per port instead (see `single_ports`)."""
 
 
 def single_ports(table: Iterable[IngressPort]) -> tuple[IngressPort, ...]:
@@ -1284,8 +1297,9 @@ class ProxyService(Message):
     secrets: tuple[Secret, ...] = ()
     """The secrets that the routes name in `basic_auth`."""
     rolled_back: bool = False
-    """Whether the service's routes were restored by a rollback. Another service may have claimed the same host and path
-    in the meantime, and the proxy then gives that service precedence."""
+    """Whether a rollback has restored the service's earlier routes. While the service did not have those routes,
+    another service may have claimed the same host and path. In such a conflict, the reverse proxy prefers the other
+    service."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1382,8 +1396,8 @@ class Assignments(Message):
     ingress: tuple[IngressPort, ...] | None = None
     """The complete table of ingress ports, or None if only `ingress_changes` applies."""
     network_changes: tuple[NetworkChange, ...] = ()
-    """Incremental changes to network tables that the node already has. A network appears either here or, with its whole
-    table, in `networks`."""
+    """Incremental changes to the data (members, VIPs and DNS names) of networks that the node already knows. A network
+    appears either here or, with its complete data, in the field `networks`."""
     ingress_changes: tuple[IngressChange, ...] = ()
     """Changes to the node's table of ingress ports."""
     removed_tasks: tuple[str, ...] = ()
@@ -1392,17 +1406,18 @@ class Assignments(Message):
     removed_networks: tuple[str, ...] = ()
     removed_volumes: tuple[str, ...] = ()
     acknowledge: int = 0
-    """If not 0, a number that the node must send back in `UpdateStatusRequest.applied` once it has applied the network
-    tables in this message."""
+    """If not 0, the leader asks for a confirmation: once the node has applied the network data (members, VIPs and DNS
+    names) in this message, it must send this number back in `UpdateStatusRequest.applied`."""
     released: tuple[str, ...] = ()
-    """The ids of the node's stopping tasks that no other node sends traffic to any more, so that the agent need not
-    delay their shutdown any longer."""
+    """The ids of the node's stopping tasks whose containers can be stopped now, because no other node sends traffic to
+    them any more. Until this notice arrives, the agent delays stopping such a container for a limited time, so that
+    requests do not fail."""
     proxy: ProxyTable | None = None
     """The routes and certificates for the node's reverse proxy. None if the proxy has nothing to serve or, in a delta,
     if nothing has changed."""
     successors: tuple[Task, ...] = ()
-    """The replacement tasks for which the node runs a preflight check (see `Task.preflight_for`). They are not assigned
-    to the node."""
+    """New tasks that will replace tasks on this node, but are not assigned to it. The node only checks that they could
+    start, by pulling their images and checking their mounts (see `Task.preflight_for`)."""
 
 
 Object = (

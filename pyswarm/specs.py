@@ -360,8 +360,8 @@ class TaskSpec(Message):
     registry_auth: str = ""
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
     built_image: str = ""
-    """If a deploy built the task's image, so that no registry can have it: the image's name without its digest.
-    Otherwise "". Set by the managers."""
+    """Marks an image that was built in the cluster during a deploy, and therefore cannot be pulled from a registry. The
+    value is the image's name without its digest, or "" for any other image. Set by the managers."""
 
     @property
     def pull_policy(self) -> str:
@@ -610,9 +610,11 @@ def domain_secrets(spec: ServiceSpec) -> list[str]:
 
 
 def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> ServiceSpec:
-    """Return the spec with the order `start-first`, which is the default for a service with domains, so that some task
-    can always answer requests. The flags `update` and `rollback` select which of the two configurations get that order.
-    A service without domains, or with a writable volume or bind mount, is returned unchanged."""
+    """Apply the default update order of a service that has domains (host names that the reverse proxy serves), and
+    return the new spec. That order is `start-first`, so that some task can always answer requests.
+
+    If `update` is true, the order is set in `spec.update`; if `rollback` is true, it is set in `spec.rollback`. A
+    service without domains, or with a writable volume or bind mount, is returned unchanged."""
     writes = any(mount.type != "tmpfs" and not mount.read_only for mount in spec.task.container.mounts)
     if not spec.domains or writes:
         return spec
@@ -700,8 +702,8 @@ class VolumeSpec(Message):
     labels: StrMap = field(default_factory=_map)
     driver: Driver = field(default_factory=lambda: Driver(name="local"))
     per_node: bool | None = None
-    """Whether each node that runs a task with this volume has its own separate volume. None follows the rules of
-    `manager.scheduler.volume_affinity`."""
+    """Whether each node that runs a task with this volume has its own separate volume, as in Swarm. With None, the
+    scheduler decides from how services use the volume (see `manager.scheduler.volume_affinity`)."""
     copies: int = 0
     """The number of nodes that should have the volume's data, including its home node. With 2 or more, the other nodes
     keep a recent replica."""
@@ -829,8 +831,8 @@ class ClusterSpec(Message):
     ui_key: bytes = b""
     """The private key of the web UI's certificate in PEM, encrypted at rest. Empty in every API response."""
     left: bool = False
-    """Whether `docker swarm leave` was run on this single-node cluster, so that Docker's clients see no swarm and may
-    start a new one. See `NodeConfig.docker_swarm`."""
+    """Whether `docker swarm leave` was run on this single-node cluster. pyswarm then keeps running, but tells Docker's
+    clients that the node is in no swarm, and they may run `docker swarm init` again. See `NodeConfig.docker_swarm`."""
     raft: RaftSettings = field(default_factory=RaftSettings)
     ca_force_rotate: int = 0
     """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""

@@ -1,9 +1,9 @@
-"""The gRPC contract: every message that is not a stored object, and the table of methods with the roles that may call
-them.
+"""The gRPC contract: every message that is not a stored object, and `METHODS`, which lists each gRPC method with the
+roles that may call it.
 
-`proto/pyswarm/v1/api.proto` mirrors this package; `proto/generate.py` keeps field numbers stable, and a test keeps the
-two equal. `pyswarm.transport.rpc` builds servers and clients from `METHODS`, so no method can exist without an entry in
-the table of roles."""
+`proto/pyswarm/v1/api.proto` mirrors this package, and a test checks that they agree. `proto/generate.py` writes that
+file and keeps its field numbers stable. `pyswarm.transport.rpc` builds servers and clients from `METHODS`, so no method
+can exist without a list of permitted roles."""
 
 from pyswarm.api.builds import *
 from pyswarm.api.control import *

@@ -75,8 +75,9 @@ class Filter(Message):
 class ListRequest(Message):
     kind: str
     filters: tuple[Filter, ...] = ()
-    """The filters to apply. Their keys are id, name, label, and those that Docker supports for the kind: mode, role,
-    node, service, desired-state, driver, dangling, scope, type, membership, ..."""
+    """The filters to apply. The keys id, name and label work for all objects except the cluster. Depending on the
+    `kind` of object that is listed, Docker's other keys work too: mode, role, node, service, desired-state, driver,
+    dangling, scope, type, membership, ..."""
     after: str | None = None
     """`ListResponse.next` of the previous page, or "" for the first page. None requests everything at once, which fails
     if it exceeds the message size limit."""
@@ -259,8 +260,8 @@ class DeployResponse(Message):
     warnings: tuple[str, ...] = ()
     revision: int = 0
     stack_revision: StackRevision | None = None
-    """The entry that this request added to the stack's history or, if the request changed nothing, the existing entry.
-    None for a dry run of a deploy."""
+    """The revision that this request added to the stack's history. If the request only repeated the stack's newest
+    revision, none is added, and this is that newest revision. None for a dry run of a deploy."""
     keeps_revisions: bool = False
     """Whether the manager keeps a history of stack revisions. It is false for managers before 0.3.0, which ignore
     `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
@@ -282,9 +283,9 @@ class EventsRequest(Message):
     snapshot: bool = False
     """Start by sending an `exists` event for every matching object, followed by one `synced` event."""
     brief: bool = False
-    """A compact form for clients that watch thousands of objects. Tasks omit the `spec` and labels that equal their
-    service's, configs omit their data, and existing objects come in batches (`EventMessage.found`). Older managers
-    ignore this."""
+    """Send events in a compact form, for clients that watch thousands of objects. A task is sent without its `spec` and
+    labels if they equal its service's, and a config without its data. The objects that exist when the stream starts are
+    sent in batches (`EventMessage.found`). Older managers ignore this field."""
     marked: bool = False
     """Send a `replayed` event after the past events. Older managers do not send it."""
 

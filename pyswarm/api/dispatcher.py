@@ -92,8 +92,8 @@ class UpdateStatusRequest(Message):
     updates: tuple[TaskStatusUpdate, ...] = ()
     stats: tuple[ContainerStats, ...] = ()
     applied: int = 0
-    """The `Assignments.acknowledge` number of the last assignments message whose network tables the node has applied.
-    It also confirms all earlier messages."""
+    """Confirms that the node has applied the network data (members, VIPs and DNS names) in an `Assignments` message
+    from the leader, and in all earlier ones. The value is the number in that message's field `acknowledge`."""
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
     machine: MachineStats | None = None

@@ -1,8 +1,8 @@
 """The commands that a node's agent accepts: one class per command, with its arguments and result type.
 
-`pyswarm.remote.node_client.ask` sends a command as a `NodeCommand`, which holds its `verb` and, as JSON, the fields
-that differ from their defaults. Verbs and field names must not change, because clients and agents of other versions
-rely on them."""
+`pyswarm.remote.node_client.ask` sends a command in a `NodeCommand` message. The message holds the command's name (the
+class attribute `verb`) and, as JSON, the fields that differ from their defaults. Verbs and field names must not change,
+because clients and agents of other versions rely on them."""
 
 from __future__ import annotations
 
@@ -179,8 +179,8 @@ class PruneImages(NodeRequest[Pruned]):
     keep: tuple[str, ...] = ()
     """References of images to keep."""
     steps: str = ""
-    """If not "", prune only the intermediate images of builds. The value is `old` for only the old ones, or `all`.
-    Agents of 0.1.0 ignore this."""
+    """If not "", prune only the build cache (the intermediate images of builds). The value "old" prunes cache that is
+    older than an hour, and "all" prunes all of it. Agents of 0.1.0 ignore this field."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -324,8 +324,9 @@ class BuildImage(NodeRequest[Identified]):
     not send a tar archive. Instead it updates the cached copy, with the protocol in `pyswarm.images.context_listing`.
     Nodes before 0.3.0 refuse this argument."""
     stack: str = ""
-    """For a deploy from git: the stack whose commit is built. The leader runs such a build in a sandbox (see
-    `BuildInSandbox`), unless the repository was connected with `--privileged`."""
+    """If the build is part of an automatic deploy from a git repository: the stack that is being deployed. The leader
+    has such a build run in a sandbox (see `BuildInSandbox`), unless the user connected the stack to the repository with
+    `--privileged`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -340,8 +341,8 @@ class BuildSubject(NodeRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildInSandbox(BuildImage):
-    """Build an image in a sandbox that has no access to the node. The leader converts the builds of git repositories,
-    and of users who are not administrators, into this command."""
+    """Build an image in a sandbox that has no access to the node. The leader replaces a `BuildImage` command with this
+    one if the build is for a deploy from git, or if a user who is not an administrator requested it."""
 
     verb = "image.build_in_sandbox"
     owner: str
@@ -495,10 +496,11 @@ paused, and the key `after` has the command to run afterwards."""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendVolume(NodeRequest[Nothing]):
-    """Send one incremental transfer (a pass) of a volume. The field `number` is the id of this transfer. It contains
-    the changes since the earlier transfer whose id is in the field `since`.
+    """Send a volume's data to another node, as one of a series of incremental transfers.
 
-    The data is streamed in chunks, each labelled with the part of the transfer that it belongs to."""
+    The field `number` is the id of this transfer, and the field `since` is the id of an earlier one. Only the changes
+    since that earlier transfer are sent. The data is streamed in chunks, each labelled with the part of the transfer
+    that it belongs to."""
 
     verb = "volume.send"
     name: str
@@ -595,15 +597,17 @@ class SettleVolume(NodeRequest[Settled]):
     name: str
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     copied: float = 0.0
-    """If not 0, the received copy is only a replica of a volume whose home is another node, and this is the Unix time
-    at which its snapshot was taken."""
+    """If not 0, the copy that this node has received is stored as a standby replica, while another node keeps the
+    volume's live data. The value is then the Unix time of the snapshot that the copy was made from."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleVolumes(NodeRequest[Mapping[str, str]]):
-    """Finish the transfers of several volumes of a consistency group: replace the data of all of them with the received
-    copies, or of none (see `SettleVolume`). Returns, for each volume, the name of the separate volume in which its
-    replaced data was preserved."""
+    """Finish the transfers of several volumes that must stay consistent with each other. On this node, each volume's
+    data is replaced with the copy that the node has received, either for all the volumes or for none.
+
+    The node may preserve a volume's old data as a separate volume (see `SettleVolume`). The result maps each volume's
+    name to the name of that separate volume."""
 
     verb = "volume.settle-group"
     labels: Mapping[str, Mapping[str, str]]
@@ -619,8 +623,9 @@ class SaveVolume(NodeRequest[Nothing]):
     name: str
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     others: Mapping[str, Still] = field(default_factory=dict[str, Still])
-    """Further volumes to archive from the same point in time. Their archives follow the first, and each chunk carries
-    the name of its volume. Agents before 0.3.0 send only the first archive, without names."""
+    """Further volumes to archive from the same point in time as the volume in the field `name`. Their archives are
+    streamed after that volume's, and each chunk carries the name of its volume. Agents before 0.3.0 ignore this field,
+    and send chunks without names."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -686,8 +691,10 @@ class Backup(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListBackups(NodeRequest[Sequence[Backup]]):
-    """List the backups made under a volume's name, oldest first. For a client's request, the manager fills in the
-    repository (`to`) and `secret`."""
+    """List the backups made under a volume's name, oldest first.
+
+    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
+    sends this command, the manager fills in both."""
 
     verb = "volume.backups"
     name: str
@@ -703,8 +710,10 @@ class Verified(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifyBackup(NodeRequest[Verified]):
-    """Verify a backup by restoring it to a scratch directory and checking its content. For a client's request, the
-    manager fills in the repository (`to`) and `secret`."""
+    """Verify a backup by restoring it to a scratch directory and checking its content.
+
+    The field `to` is the backup repository, and the field `secret` has its password and credentials. When a client
+    sends this command, the manager fills in both."""
 
     verb = "volume.verify"
     name: str
@@ -900,8 +909,8 @@ class Passed(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Probe(NodeRequest[Mapping[str, Passed]]):
-    """Test whether VXLAN packets reach the other nodes in `peers`, which run the same test at the same time. Returns
-    the result for each peer, keyed by the peer's `number`."""
+    """Test whether VXLAN packets reach the other nodes in `peers`, which run the same test at the same time. Each node
+    in the test is identified by a number. Returns the result for each peer, keyed by that number."""
 
     verb = "node.probe"
     number: int
@@ -1110,8 +1119,8 @@ class ReadFiles(FilesRequest[Nothing]):
     bare: bool = False
     """Exclude the contents of any mounts below the path."""
     socket: str = ""
-    """The name of a Unix socket in the same directory as this machine's Engine API socket. If set, the archive is
-    written to that socket instead of being sent through the manager."""
+    """If set, the node writes the archive of the files to the Unix socket with this name, instead of sending it through
+    the manager. The socket must be in the same directory as the node's Engine API socket."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1170,8 +1179,8 @@ class AwaitNetworks(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadAccessLog(NodeRequest[int]):
-    """Stream the lines of the reverse proxy's access log. The command's result is the offset of the end of the log,
-    which can be passed as `follow_from`."""
+    """Stream the lines of the reverse proxy's access log. The result is the offset at which the log ends. To follow the
+    log from there, send the command again with that offset in the field `follow_from`."""
 
     verb = "proxy.logs"
     routes: tuple[str, ...] = ()

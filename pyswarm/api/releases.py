@@ -10,8 +10,9 @@ from pyswarm.specs import NetworkSpec, ServiceSpec, StrMap, VolumeSpec
 from pyswarm.transport.message import Message, dataclass
 
 KEPT_SECRET = b"pyswarm-kept-secret:"
-"""The prefix of the placeholder that replaces a secret's value in a revision's files; the secret's id follows the
-prefix. If a deploy sends this placeholder as the secret's value, the stored value is kept."""
+"""The prefix of the placeholder that stands for a secret's value in the files recorded with a stack revision. The
+secret's id follows the prefix. If a later deploy sends the placeholder as the secret's value, the secret keeps the
+value that the cluster already stores."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,9 +48,9 @@ class StackSources(Message):
     """The shell variables that the Compose files use, with their values at the time of the deploy."""
     files: tuple[SourceFile, ...] = ()
     secret_variables: StrMap = field(default_factory=dict[str, str])
-    """The environment variables that are used only as the value of a secret. Maps each variable's name to that secret
-    (its name or id, as in `SourceFile.source`). In responses to clients, these variables also appear in `variables`,
-    with placeholders for their values."""
+    """The environment variables that the Compose files use only as the value of a secret. Maps each variable's name to
+    that secret: to its name in a deploy request, and to its id in a stored revision. In responses to clients, these
+    variables also appear in the field `variables`, with placeholders instead of their values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,8 +83,8 @@ class RevisionContent(Message):
     secrets: tuple[Secret, ...] = ()
     """The versions of the secrets that the services use, without their data."""
     configs: tuple[Config, ...] = ()
-    """The versions of the configs that the services use. Their data is not stored in the revision, but is filled in for
-    clients."""
+    """The versions of the configs that the revision's services use. The stored revision omits the configs' data; the
+    manager adds it when it sends the revision to a client."""
     sources: StackSources | None = None
     """The files and variables that the stack was deployed from. None if it was not deployed from files, or if the
     caller may not see them."""

@@ -43,8 +43,8 @@ class LogMessage(Message):
     data: bytes = b""
     warning: str = ""
     lines: bytes = b""
-    """A batch of one task's lines, used instead of `stream` and `data`. `nanos` is the time of the first line. See
-    `pyswarm.logs.batches`."""
+    """A batch of one task's log lines, in the format of `pyswarm.logs.batches`. If it is set, the fields `stream` and
+    `data` are unused, and the field `nanos` is the time of the batch's first line."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -144,9 +144,8 @@ def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
 def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
     """Return whether the filters imply `--all`, so that containers that are not running are listed too.
 
-    Only a `status` filter implies it. A filter on the exit code or `before` deliberately does not, because the output
-    of such a listing is often used to remove containers.
-    """
+    Only a `status` filter implies `--all`. The `exited` and `before` filters deliberately do not: such a listing is
+    often used to remove containers, so listing more of them would be dangerous."""
     return any(key == "status" for key, _ in pairs)
 
 
@@ -166,10 +165,10 @@ def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
 
 
 class Between:
-    """Resolves the `before` and `since` filters to bounds in a newest-first list of containers.
+    """Resolves the `before` and `since` filters, which each name a container, to bounds in a newest-first list of
+    containers.
 
-    Call `see` for every container, in any order, and then `bounds`.
-    """
+    Call the method `see` for every container, in any order. The method `bounds` then returns the result."""
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]

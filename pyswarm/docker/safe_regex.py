@@ -75,8 +75,8 @@ class _Reader:
         return cache(partial(_matched, pattern, self._name))
 
     def _times(self, repeat: re.Match[str]) -> tuple[int, int]:
-        """Return the minimum and maximum count of a repetition such as `*` or `{2,5}`, capped at the number of
-        positions in the name."""
+        """Return the minimum and maximum count of a repetition such as `*` or `{2,5}`. Both are capped at one more than
+        the length of the name that is being matched."""
         cap = len(self._name) + 1
         sign, minimum, comma, maximum = repeat.groups()
         if sign:

@@ -132,10 +132,10 @@ def stop(config: NodeConfig) -> None:
 
 
 def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
-    """Start or stop this node's manager daemon to match `config.role`. The caller must have saved the settings.
+    """Start or stop this node's manager daemon to match `config.role`. The caller must have saved `config` to disk.
 
-    On a worker, the manager's data is deleted as well, because the remaining managers have their own copies.
-    """
+    If the role is now worker, the data of the stopped manager daemon is deleted as well. The cluster's other managers
+    have their own copies of it."""
     alive = bool(supervisor.holder(config.run / "manager.lock"))
     left = alive or (config.state / "etcd").exists() or (config.state / "manager").exists()
     if only_if_needed and (alive if config.role == "manager" else not left):

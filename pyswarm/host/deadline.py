@@ -17,12 +17,11 @@ SAMPLE_PERIOD = 0.7
 own timers, so that the checks do not keep coinciding with the daemons' periodic work.
 """
 MAX_GAP = 10.0
-"""The most seconds that one sample can add to the idle time. A longer gap between samples means that the waiting
-process itself was stalled."""
+"""The most seconds that `IdleDeadline` counts as idle time between two checks of the watched processes. A longer gap
+means that the process that makes the checks was itself stalled."""
 BUSY_FACTOR = 20
-"""The deadline expires after this multiple of the time limit even if the processes are still busy. They are then
-assumed to be in an endless loop or stuck on a dead disk.
-"""
+"""An `IdleDeadline` expires after this multiple of its time limit even if the processes that it watches are still busy.
+They are then assumed to be in an endless loop or stuck on a dead disk."""
 
 
 class IdleDeadline:

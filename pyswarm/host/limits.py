@@ -63,10 +63,9 @@ def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_inst
 def keep_threads_at_fork() -> None:
     """Turn off gRPC's fork support, which stops gRPC's threads before each fork and restarts them afterwards.
 
-    Only child processes that keep using gRPC need it, and pyswarm's children exec immediately. It is also harmful when
-    the machine has run out of processes: it blocks the whole daemon until some are free, and leaves gRPC without
-    threads.
-    """
+    Fork support is needed only if a child process keeps using gRPC, and pyswarm's children exec immediately. It also
+    does harm when the machine cannot create any more processes: the whole daemon then blocks until it can, and gRPC is
+    left without threads."""
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
 
 

@@ -32,8 +32,8 @@ RUN_DIR = Path("/run/pyswarm")
 SEAL_KEY = Path("manager/seal.key")
 """The file, in the state directory, with the key that encrypts the store at rest. The key is in plain text."""
 LOCKED_KEYS = Path("manager/keys.locked")
-"""The file, in the state directory, with the store's key and the node's key, both encrypted with the unlock key
-(autolock)."""
+"""The file, in the state directory, that holds a manager's keys when autolock is on: the key that encrypts the cluster
+state at rest, and the node's private key. Both are encrypted with the unlock key."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
 """A marker file in the state directory. It makes the manager's next start form a one-member Raft group from its
 data."""
@@ -61,8 +61,8 @@ class Ports:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeConfig:
-    """One node's settings. Change them (the role and the managers, for example) with `update`. The cluster's settings
-    are in the store."""
+    """One node's local settings, such as its role and the managers' addresses. Change them with this module's function
+    `update`. Cluster-wide settings are not here, but in the managers' database."""
 
     node_id: str
     cluster_id: str
@@ -193,9 +193,8 @@ def locked(config: NodeConfig) -> bool:
 def keep_node_key(path: Path) -> None:
     """If `path` is a symlink to the node's private key, replace it with a regular file that holds the key.
 
-    Such a link exists with autolock, which keeps the decrypted key only on the tmpfs. Raises Fatal if the link's target
-    is missing, as it is while the manager is locked.
-    """
+    With autolock, the decrypted key is kept only on a tmpfs, and `path` links to it. Raises Fatal if the link's target
+    is missing, which is the case until the manager has been unlocked."""
     if not path.is_symlink():
         return
     try:
@@ -281,8 +280,11 @@ def save(config: NodeConfig) -> None:
 
 
 def update(state: Path, **changes: Any) -> NodeConfig:
-    """Change some settings without losing concurrent changes to others, and return all settings. Raises what `load`
-    raises. (`Any`: each setting has its own type.)"""
+    """Apply `changes` to the node's saved settings, and return all settings. A file lock keeps concurrent changes to
+    other settings from being lost.
+
+    Raises NotFound if the node is in no cluster, and Fatal if the settings file is damaged. The values are typed `Any`
+    because each setting has its own type."""
     with (state / "node.json.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         config = dataclasses.replace(load(state), **changes)

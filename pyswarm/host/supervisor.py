@@ -1,12 +1,11 @@
 """Starts a node's daemons and restarts those that exit, on machines without systemd.
 
 Run it as `python -m pyswarm.host.supervisor STATE_DIR`. It imports very little, to keep its memory use low. Each daemon
-runs in its own session and holds a lock on `<run>/<name>.lock`. If the supervisor is killed, the daemons start a new
-one (`ensure`), which adopts the running daemons by pid instead of starting them twice.
+runs in its own session and holds a lock on `<name>.lock` in the node's run directory. If the supervisor is killed, the
+daemons start a new one (see `ensure`), which adopts the running daemons by pid instead of starting them twice.
 
-SIGTERM stops the daemons and then the supervisor; containers keep running. SIGHUP makes it read the node's role again,
-which decides whether a manager runs.
-"""
+SIGTERM stops the daemons and then the supervisor; containers keep running. On SIGHUP, the supervisor reads the node's
+role again, and starts or stops the manager daemon to match."""
 
 from __future__ import annotations
 
@@ -197,9 +196,8 @@ async def keep(state: Path, run: Path) -> None:
 
 
 def _detach() -> None:
-    """Move the supervisor to the background if PYSWARM_DETACH is set: fork, and exit in the parent. `ensure`, which
-    starts the supervisor, waits for that exit.
-    """
+    """Move the supervisor to the background if PYSWARM_DETACH is set: fork, and exit in the parent process. The
+    function `ensure`, which starts the supervisor, waits for the parent process to exit."""
     if os.environ.pop("PYSWARM_DETACH", "") and os.fork():
         os._exit(0)
 

@@ -18,8 +18,9 @@ _HAS_FILTERS = hasattr(tarfile, "data_filter")
 
 
 def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
-    """Extract a whole tar archive into `target`. Its links may point anywhere. With `modes`, all mode bits are kept,
-    which is safe only for a target that no other user can reach. Raises tarfile.TarError."""
+    """Extract a whole tar archive into `target`. Symbolic links in the archive may point outside `target`. With
+    `modes`, all mode bits (such as setuid) are kept, which is safe only if no other user can access `target`. Raises
+    tarfile.TarError."""
 
     def checked(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
         safe = tarfile.tar_filter(member, path) if _HAS_FILTERS else _inside(member, target)

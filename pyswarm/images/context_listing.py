@@ -107,10 +107,11 @@ def part_digest(part: Listing) -> bytes:
 
 
 def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str:
-    """Return a cache key for a COPY of these sources from `folder` ("" for the root): a digest that changes whenever
-    the copied files could differ. As in Docker, modification times do not count.
+    """Return a cache key for a Dockerfile's COPY of `sources`: a digest that changes whenever the copied files could
+    differ. As in Docker, modification times do not count.
 
-    If a source leads through a symbolic link or has a complex pattern, the digest covers the whole folder."""
+    The sources are relative to `folder`, a directory in the listing ("" for its root). If a source leads through a
+    symbolic link, or is a pattern that is too complex to resolve here, the digest covers the whole folder."""
     prefix = f"{folder}/" if folder else ""
     paths = [path for path in listing if path.startswith(prefix)]
     patterns = [_components(source) for source in sources]

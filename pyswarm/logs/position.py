@@ -77,15 +77,16 @@ class Position:
         return True
 
     def _before_the_tail(self, key: tuple[str, str], message: LogMessage) -> bool:
-        """Help `is_new` skip repeated lines if `--tail` started in the middle of a group of lines with one timestamp.
+        """Help `is_new` skip old lines after a log stream is resumed, in a special case: the original request's
+        `--tail` started in the middle of a group of lines that share one timestamp.
 
-        After resuming, the whole group is sent again, including the lines before the tail, so counting lines is not
-        enough. A tail always includes the group's last line. So if the resent group starts with a different line than
-        the tail did, none of its lines is new, and the whole group is marked as delivered.
+        A resumed stream starts at a timestamp, so it resends the whole group, including the lines that `--tail` had cut
+        off. Skipping as many lines as were already delivered would therefore skip too few. This method detects the
+        case: the resent group starts with a different line than the original stream did. It then marks the whole group
+        as delivered, because the original stream included the group's last line.
 
-        Returns True for a line of the group that is identical to the tail's first line. Such a line is always skipped,
-        because identical lines cannot be distinguished.
-        """
+        Returns True if `message` has the same timestamp and text as the original stream's first line. Such a message is
+        always skipped, because identical lines cannot be told apart."""
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False

@@ -12,18 +12,17 @@ from pyswarm.errors import PyswarmError
 SOONEST = 0.05
 """Minimum seconds between checks, no matter how many events arrive."""
 LATEST = 1.0
-"""Maximum seconds between checks. A condition can become true just because time passes, and the event stream may be
-broken.
-"""
+"""The maximum seconds that a caller waits before it checks the cluster again, even if no event arrives. The condition
+that it waits for can become true just because time passes, and the event stream may be broken."""
 
 
 class ChangeNotifier:
     """Listens for cluster events in the background until it is closed. Each event wakes the caller of `wait`."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
-        """`events` is a function that opens an event stream. Each stream must send an event as soon as it is opened.
-        That event triggers a check, which catches the changes made while no stream was open.
-        """
+        """`events` is a function that opens a stream of cluster events. Each stream must send an event as soon as it is
+        opened. That event wakes the caller of `wait`, which then notices any changes that were made while no stream was
+        open."""
         self._changed = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")

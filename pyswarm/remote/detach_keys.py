@@ -18,8 +18,9 @@ class Keys:
         """Whether the whole sequence has been typed."""
 
     def passed(self, data: bytes) -> bytes:
-        """Return the input to forward to the command. The sequence is removed, and a partial match is held back until
-        it is ruled out."""
+        """Return the part of the typed input to forward to the container's process. The detach key sequence is not
+        forwarded. Input that could be the start of that sequence is held back until later input shows that it is
+        not."""
         out = bytearray()
         for byte in data:
             if byte != self._sequence[self._typed]:

@@ -1,12 +1,12 @@
 """Deletes volumes for every client: the command line, the web UI and the Engine API.
 
-The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted. This
-module adds the safeguards that need information from both: which node holds the only copy, which volumes a service will
-mount again, and which data a command is about to delete. The rules are in `pyswarm.status.data_loss`.
+The manager refuses to remove a volume that a service uses, and a node refuses to delete one that a container has
+mounted. This module adds the safeguards that need information from both the manager and the nodes: which node holds a
+volume's only copy, which volumes a service will mount again, and which data a command is about to delete. The rules for
+these safeguards are in `pyswarm.status.data_loss`.
 
-Automatic removals do not use this module: they move the data to the node's trash
-(`node_agent.volumes.uses.VolumeUses.discard`).
-"""
+Removals that no user asked for do not use this module. They move the data to the node's trash
+(`node_agent.volumes.uses.VolumeUses.discard`)."""
 
 from __future__ import annotations
 
@@ -142,8 +142,10 @@ async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "
 async def carry_out(
     client: Client, plan: PrunePlan, trying: Callable[[], AbstractContextManager[object]]
 ) -> Pruned:
-    """Delete the volumes in a prune plan, except those that have come into use since. The removal of each volume's
-    record runs inside the context manager `trying()`, which can handle its error."""
+    """Delete the volumes in a prune plan, except those that have come into use since the plan was made.
+
+    Each request to remove a volume from the cluster's state runs inside `with trying():`, so that the caller can handle
+    a failure and let the prune continue."""
     deleted: list[str] = []
     for volume in plan.records:
         with trying():

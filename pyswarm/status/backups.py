@@ -15,8 +15,8 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
     """Return the backup whose id starts with `wanted`, or the newest backup if `wanted` is "latest". `backups` are
     sorted oldest first. Raises NotFound.
 
-    "latest" skips provisional backups, unless there are no others. These are the first scheduled backups of a volume
-    that was removed and created again."""
+    "latest" skips backups that are marked as provisional, unless there are no others. The first scheduled backups of a
+    new volume have that mark, so that they do not hide the backups of a removed volume with the same name."""
     if wanted in ("", LATEST):
         found = ([each for each in backups if not each["provisional"]] or backups)[-1:]
     else:
@@ -30,10 +30,11 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
 
 
 def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: str) -> Mapping[str, Backup]:
-    """Return one backup for each volume of a consistency group, all taken at the same time. Raises NotFound.
+    """Choose the backups from which to restore a group of volumes together: one for each volume, all taken at the same
+    time. Raises NotFound.
 
-    The user chose one backup: `named` is the name of its volume, and `wanted` is its id. If `wanted` is "latest", the
-    newest time for which all volumes have a backup is used."""
+    That time is the time of the backup that the user asked for: the one with the id `wanted`, of the volume whose name
+    is in `named`. If `wanted` is "latest", it is the newest time at which all the volumes have a backup."""
     by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
     complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
     if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):

@@ -104,8 +104,8 @@ def service(found: Service, cluster: Cluster) -> Answer:
 
 
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
-    """Return the diagnosis of a service. This is the same as the function `service`, for a caller that already has the
-    service's tasks and its progress (`health.progress_of`)."""
+    """Return the diagnosis of a service, given its tasks and its progress (from `health.progress_of`). A caller that
+    does not have those yet uses this module's function `service` instead."""
     name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
     failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failed[0] if failed else None
@@ -335,8 +335,9 @@ def everything(cluster: Cluster) -> list[Answer]:
 
 
 def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
-    """Return the diagnoses worth showing: first the unhealthy objects, then the healthy ones that have a notice for the
-    user. If no object is unhealthy, the list starts with the diagnosis `all_healthy` instead."""
+    """Select the diagnoses worth showing: first those of unhealthy objects, then those of healthy objects that have a
+    notice for the user. If no object is unhealthy, the list starts with the argument `all_healthy`, a diagnosis that
+    says so."""
     notices = [each for each in answers if each.well and each.health.notice is not None]
     return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
 

@@ -1,7 +1,9 @@
-"""Pure functions for the Docker socket in containers: which containers mount it, and which nodes provide it.
+"""Pure functions for the Docker socket (/var/run/docker.sock) in containers: which containers mount it, and which nodes
+provide it.
 
-Access to a manager's socket gives full control of the cluster. So managers provide it to any container that mounts it,
-but workers only if a user has enabled that."""
+The socket leads to a manager's Engine API, and so gives full control of the cluster. A container on a manager always
+gets the socket if it mounts that path. A container on a worker gets it only if a user has enabled this with a node
+label."""
 
 from __future__ import annotations
 

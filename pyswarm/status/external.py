@@ -1,7 +1,8 @@
 """Classify the error output of other programs: registries, buildah, the OCI runtime and the C library.
 
-These programs report errors only as text. The agent turns that text into a reason code once, at the step that failed.
-Classifying it later could mistake the output of a container or a health check for such an error."""
+These programs report errors only as text. The agent converts the text to an error code (see `pyswarm.status.codes`)
+immediately, in the step that failed. Later on, a task's error text may also contain output from its container or health
+check, which could be mistaken for an error of one of these programs."""
 
 from __future__ import annotations
 

@@ -79,8 +79,9 @@ def _automatic_rollback(service: Service) -> Reason | None:
 
 
 def _down_since(tasks: Iterable[Task], known: Known) -> float:
-    """Return since when the service has been missing a replica: the earliest time at which one of its slots that is now
-    down stopped running or began to crash-loop. Returns 0 if every slot has a running task."""
+    """Return the time since which the service has been missing a replica, or 0 if none is missing. A replica is missing
+    from the time when its task stopped running or began to crash-loop. If several are missing, the earliest time is
+    returned."""
     times: list[float] = []
     for slot in by_slot(tasks):
         nodes = [known.node(task.node_id) for task in slot if running(task)]

@@ -1,9 +1,9 @@
-"""Parse the status messages that pyswarm 0.1.0 and 0.2.0 write into `Reason` values. THIS IS THE ONLY CODE THAT MATCHES
-ON PYSWARM'S OWN TEXT.
+"""Convert the plain text status messages of pyswarm 0.1.0 and 0.2.0 to structured `Reason` values. THIS IS THE ONLY
+CODE THAT MATCHES ON PYSWARM'S OWN TEXT.
 
-Those releases have no reason codes. Their records survive in the store and in backups, and their agents and managers
-run next to newer ones during an upgrade. The patterns here match the texts of those releases, so they must not change
-when the texts in `pyswarm.status.wording` do."""
+Those releases record only text, without a reason code. Their records survive in the store and in backups, and their
+agents and managers run next to newer ones during an upgrade. The patterns here match the texts of those releases, so
+the patterns must not change when the current texts in `pyswarm.status.wording` do."""
 
 from __future__ import annotations
 
@@ -19,11 +19,12 @@ _Patterns = Sequence[tuple[Code, str]]
 
 
 def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
-    """Return a record's current reason. This is the reason `stored` if its text equals `text`, the record's plain text
-    field. Otherwise it is `parse(text)`.
+    """Return the up-to-date `Reason` of a record that holds its explanation twice: as the structured reason `stored`,
+    and as the plain `text`.
 
-    The two differ after an older manager has changed the text: it preserves the reason field, which it does not know,
-    so that field is stale."""
+    If the two agree, `stored` is returned, and otherwise `parse(text)`. They disagree after a manager of an older
+    version has updated the record, because such a manager changes only the text and leaves the structured reason
+    stale."""
     if not text:
         return None
     return stored if stored is not None and stored.text == text else parse(text)

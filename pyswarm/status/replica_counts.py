@@ -41,9 +41,10 @@ def _complete(task: Task | None) -> bool:
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
-    """Return the number of slots (replicas) whose newest task has completed successfully. Returns 0 for a service with
-    the restart condition `any`: it should always run, so a stopped slot counts as missing, even after it has used up
-    its restart attempts."""
+    """Return the number of slots (replicas) whose newest task has completed successfully.
+
+    Returns 0 if the service's restart condition is `any`. Such a service is meant to run forever, so a replica that has
+    stopped counts as missing rather than completed, even if it has used up its restart attempts."""
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)

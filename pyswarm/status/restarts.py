@@ -1,9 +1,11 @@
 """Decides whether and when a task that has exited is replaced, and which restart counters its replacement inherits.
 
-Implements Swarm's restart policy (`restart_policy`: condition, delay 5 s, max_attempts, window), plus exponential
-backoff for crash loops: the n-th consecutive crash waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if
-that is longer). The backoff resets once a task has run for at least a minute, and at least twice as long as the delay
-before its start. A successful exit is never a crash."""
+Implements Swarm's restart policy (`restart_policy`: condition, delay with a default of 5 s, max_attempts, window), plus
+exponential backoff for crash loops. After the n-th consecutive crash, the restart waits delay * 2**(n-1) seconds. The
+wait is capped at `max_delay` (300 s, or `delay` if that is longer).
+
+The backoff resets once a task has run for at least a minute, and for at least twice as long as it had to wait before it
+started. A successful exit is never a crash."""
 
 from __future__ import annotations
 
@@ -52,9 +54,10 @@ def crash_delay(policy: RestartPolicy, crashes: int) -> float:
 
 
 def should_restart(task: Task, service: Service) -> bool:
-    """Return whether a task that has ended, or is no longer wanted, is replaced in its slot.
+    """Return whether a task that has ended, or has been told to stop, gets a replacement task in its slot (replica).
 
-    The policy is evaluated at the time that the task ended, so the result does not change later."""
+    The service's restart policy, including its time `window`, is evaluated as of the time at which the task ended. The
+    result therefore does not change as time passes."""
     policy = service.spec.task.restart
     if policy.condition == "none":
         return False

@@ -35,8 +35,9 @@ def current(history: Sequence[StackRevision]) -> StackRevision | None:
 def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
     """Return the revision that a rollback restores by default: the last successful one before the current revision.
 
-    If the current revision is itself a rollback and has not failed, the search starts before the revision that it
-    restored. Repeated rollbacks thus go further back, instead of returning to the bad release."""
+    If the current revision is itself a rollback to revision N, and has not failed, the result is the last successful
+    revision before N. Repeated rollbacks thus go further back, instead of returning to the revision that the previous
+    rollback undid."""
     now = current(history)
     if now is None:
         return None

@@ -20,8 +20,8 @@ def follows_availability(task: Task) -> bool:
 def depends_on_health(task: Task) -> bool:
     """Return whether the task gets traffic only while it is healthy, and is stopped when it turns unhealthy.
 
-    dockerd only reports a container's health, and keeps probing, so that the container can recover.
-    """
+    This holds for a service's tasks, but not for a standalone container (`docker run`). As with dockerd, such a
+    container's health is only reported, and its health checks continue, so that it can recover."""
     return not is_standalone(task)
 
 

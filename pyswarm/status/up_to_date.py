@@ -83,11 +83,12 @@ class Matcher:
 
 
 def _stale_before(cluster: Cluster, service: Service) -> float:
-    """Return the time before which the service's tasks count as outdated because of a dependency with `restart: true`.
-    It is the latest time at which such a dependency was created, or started an update that has since completed.
+    """Return a cutoff time: the service's tasks that started before it must be replaced, because a service that they
+    depend on (`depends_on` with `restart: true`) has been created or updated since.
 
-    Using the update's start rather than its end is enough, because any task of this service that started later has
-    waited for the dependency's new tasks."""
+    The cutoff is the latest time at which such a dependency was created, or began an update that has since completed.
+    The update's beginning is used rather than its end: a task that started after the beginning has already waited for
+    the dependency's new tasks."""
     latest = 0.0
     for dep in service.spec.depends_on:
         other = cluster.service_named(dep.service) if dep.restart else None

@@ -1,4 +1,5 @@
-"""The text of every `Reason`, and the advice for it. The texts are only displayed: no program logic depends on them.
+"""The templates for the text of every `Reason` (the record of why an object is in its state), and for the advice that
+users get with it. The texts are only displayed: no program logic depends on them.
 
 A template is a format string, or a function for text with optional parts. Both kinds get these fields: the reason's
 arguments by name, `cause` (the text of its first cause) and `causes` (the texts of all causes, separated by commas). A
@@ -342,8 +343,8 @@ ADVICE: Mapping[str, Template] = {
     Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
     Code.EXITED: _exit_advice,
 }
-"""The templates of the advice for users, by reason code. In a template, the field `name` is the service's name. If
-several reasons apply, the one that comes first in this table is used."""
+"""Maps a reason code to the template of the advice that tells users how to fix the problem. The field `{name}` in a
+template is the service's name. If several reasons apply, the advice that comes first in this table is shown."""
 
 
 def _render(template: Template, fields: Fields) -> str:

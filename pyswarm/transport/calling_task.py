@@ -1,9 +1,9 @@
-"""Finds out which task's container is at the other end of a Unix socket.
+"""Finds out which task's container is at the other end of a Unix socket. The result is used only to restrict what that
+container sees, never to grant access.
 
-The result is used only to restrict what the caller sees, never to grant access. A container on this machine is
-recognized by its cgroup. A container on a worker connects through a manager that relays the connection, and that
-manager encodes the task's id in the address of the socket from which it connects (`socket_for`).
-"""
+A container on this machine is recognized by its cgroup. A container on a worker cannot connect directly, so the manager
+relays its connection. The relay encodes the task's id in the address of its own end of the socket (see
+`socket_for`)."""
 
 from __future__ import annotations
 

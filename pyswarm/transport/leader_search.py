@@ -14,9 +14,11 @@ from pyswarm.status import released
 
 
 def turn_to(address: str) -> Unavailable:
-    """Return the error with which a non-leader redirects a node. `address` is the host:port of the leader's API.
+    """Return the error with which a manager that is not the leader redirects a node to the leader. `address` is the
+    host:port of the leader's API.
 
-    Do not reword it: nodes of every release take the address from this text (`released.leader_address`)."""
+    Do not reword the error's text: nodes of every release parse the address out of it (see
+    `pyswarm.status.released.leader_address`)."""
     return Unavailable(f"manager {address} leads: turn to it")
 
 

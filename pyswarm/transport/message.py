@@ -55,9 +55,9 @@ def _with_slots(cls: Any) -> Any:  # Any: a class and its replacement
 _PLAIN: Any = dataclasses.dataclass(init=False, repr=False, eq=False)(
     type("Plain", (), {"__doc__": "Plain."})
 )
-"""An empty dataclass whose `__dataclass_params__` are copied to every message class, because `dataclasses` reads that
-attribute from the base classes of any dataclass that it builds.
-"""
+"""An empty, real dataclass. Its attribute `__dataclass_params__` is copied to every message class, because those are
+not built by the standard `dataclass` decorator. Python's `dataclasses` module reads that attribute from the base
+classes of any dataclass that it builds."""
 _DEFAULTS: dict[type, Mapping[str, Any]] = {}
 """The fields that each class adds, with their declared defaults."""
 

@@ -121,8 +121,10 @@ def _time(seconds: float) -> datetime:
 
 
 def _not_before(now: float, lifetime: float) -> datetime:
-    """Return the start of a new certificate's validity. A short-lived one is backdated less, or it would be due for
-    renewal immediately."""
+    """Return the start of a new certificate's validity, which is backdated to allow for clock skew.
+
+    A short-lived certificate is backdated less. Renewal is due after a fraction of the validity period, so a long
+    backdating would make it due immediately."""
     return _time(now - min(BACKDATE, max(LEAST_BACKDATE, lifetime / 10)))
 
 
@@ -460,8 +462,8 @@ def check_cross_signed(certificate: bytes, root: bytes | str, request: bytes) ->
 def issue(
     root: KeyPair, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> KeyPair:
-    """Generate a key and sign a certificate for it with the root. This is used for the first manager, which is itself
-    the CA, and for command-line contexts."""
+    """Generate a key, and a certificate for it that the root CA signs. This is used for the first manager, which is
+    itself the CA, and for the client certificates of remote command lines (`pyswarm context`)."""
     key = new_key()
     return KeyPair(sign(root, create_request(key, subject.node_id), subject, now, life, chain), key)
 

@@ -9,12 +9,12 @@ _SIZE = 8
 
 
 class SharedRevision:
-    """The revision of the manager's state, as a counter in memory that is shared with the Engine API process.
+    """The revision of the cluster state (a counter of its writes), kept in memory that the manager shares with the
+    Engine API process.
 
-    That process reads the counter to validate its cached responses without calling the manager: a response stays valid
-    while the counter is unchanged. The value 0 means that the cache must not be used, because a write is in progress or
-    another manager may be the leader.
-    """
+    The Engine API process reads the counter to validate its cached responses without calling the manager: a response
+    stays valid while the counter is unchanged. The value 0 means that the cache must not be used, because a write is in
+    progress or another manager may be the leader."""
 
     def __init__(self, descriptor: int | None = None) -> None:
         """Create a new revision set to 0, or open the one whose `descriptor` this process inherited."""

@@ -1,8 +1,8 @@
-"""gRPC stubs and servers, built from the table of methods; credentials for mutual TLS (mTLS); and the mapping between
-errors and status codes.
+"""gRPC stubs and servers, built from the list of methods in `pyswarm.api.methods`; credentials for mutual TLS (mTLS);
+and the mapping between errors and gRPC status codes.
 
-An error travels as a status: its class selects the code, its text is the details, and its class name is sent as
-trailing metadata, so that the caller gets the same class that was raised."""
+An error is sent as a gRPC status: the error's class selects the status code, and its text becomes the status details.
+The class name is sent as trailing metadata, so that the caller gets the same class that was raised."""
 
 from __future__ import annotations
 
@@ -304,8 +304,9 @@ def _stream(
 
 
 _AS_BYTES = None
-"""Makes gRPC pass requests undecoded. Nothing is parsed before the caller's role is checked, and a malformed request is
-reported as the caller's error rather than logged as ours."""
+"""Passed to gRPC in place of a request deserializer, so that handlers get requests as raw bytes. A handler can then
+check the caller's role before it parses anything. It can also report a malformed request as the caller's error, which
+gRPC would log as a server error."""
 
 
 def _decoder(cls: type[T]) -> Callable[[bytes], T]:
@@ -366,8 +367,8 @@ class Stub:
         forwards: bool = False,
         origin: Peer | None = None,
     ) -> None:
-        """`timeout` is in seconds. `forwards` marks the calls as forwarded, and `origin` is the caller on whose behalf
-        all calls are made."""
+        """`timeout` is the default for unary calls, in seconds. `forwards` marks every call as one that a manager is
+        forwarding to another manager. `origin`, if given, is the caller on whose behalf all calls are made."""
         self._channel = channel
         self._timeout = timeout
         self._metadata: tuple[tuple[str, str], ...] = ((FORWARDED_KEY, "1"),) if forwards else ()

@@ -182,8 +182,10 @@ def _fill_list(name: str, item: Any) -> Callable[[Any, Any], None]:
 
 
 def _fill_ports(name: str) -> Callable[[Any, Any], None]:
-    """Return a function that writes a list of ports into a protobuf message, encoding a long list only once. Every task
-    of a service carries the service's ports, and a media server has thousands."""
+    """Return a function that writes a list of ports into the field `name` of a protobuf message.
+
+    The encoding of a long list is cached, because every task of a service carries the same list, and some services
+    (such as media servers) publish thousands of ports."""
     fill_each = _fill_list(name, PortConfig)
 
     def fill(message: Any, value: Any) -> None:
@@ -197,9 +199,8 @@ def _fill_ports(name: str) -> Callable[[Any, Any], None]:
 
 
 def _delimited_ports(ports: tuple[PortConfig, ...]) -> list[bytes]:
-    """Return the protobuf encoding of each port, preceded by its length. If `_read_ports` decoded this list, the bytes
-    that it received are reused.
-    """
+    """Return the protobuf encoding of each port, preceded by its length. If `ports` was decoded earlier (by
+    `_read_ports`) and is still cached, its original bytes are reused instead of being encoded again."""
     found = _encoded_ports.get(id(ports))
     if found is None:
         received = next((key for key, known in list(_decoded_ports.items()) if known is ports), None)
@@ -280,12 +281,12 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
 
 
 def _read_ports(messages: Any) -> tuple[PortConfig, ...]:
-    """Decode a list of ports, caching long lists.
+    """Decode a list of ports. Long lists are cached, so that all tasks of a service share one tuple of ports, which
+    also makes comparing their ports fast.
 
-    All tasks of a service then share one tuple, which also makes comparing them fast. A list that is not in the cache
-    reuses the port objects that it has in common with the most recently cached list. For example, the routing mesh's
-    list has many of the same ports as a task's.
-    """
+    If a long list is not in the cache, any ports that it has in common with the most recently cached list are reused
+    rather than decoded again. For example, a task's ports also appear in the list of all ports that the routing mesh
+    publishes."""
     read = _reader(PortConfig, False)
     if len(messages) < _MANY_PORTS:
         return tuple(map(read, messages))
@@ -425,8 +426,8 @@ def _tag(cls: type, field: str) -> bytes:
 
 
 def _appended(obj: Any, fields: Iterable[str], memory: _EncodingCache) -> bytes:
-    """Encode a message, reusing the cached encodings of the list elements in `fields`. Protobuf allows these to be
-    appended to the rest of the message."""
+    """Encode a message, taking the encodings of some list elements from the cache `memory`. `fields` names those lists.
+    The message is encoded without them, and their elements are then appended, which protobuf's format allows."""
     parts = [_plain_bytes(dataclasses.replace(obj, **dict.fromkeys(fields, ())))]
     for field in fields:
         tag = _tag(type(obj), field)

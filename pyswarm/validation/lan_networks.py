@@ -12,8 +12,8 @@ MODES: Mapping[str, Mapping[str, int]] = {
     "macvlan": {"bridge": 4, "private": 1, "vepa": 2, "passthru": 8},
     "ipvlan": {"l2": 0, "l3": 1, "l3s": 2},
 }
-"""Maps driver and mode to the kernel's number (include/uapi/linux/if_link.h). As in Docker, the first mode is the
-default."""
+"""For each network driver, maps the name of a mode to the number that the kernel uses for it
+(include/uapi/linux/if_link.h). As in Docker, a driver's first mode is its default."""
 PARENT = "parent"
 
 

@@ -48,8 +48,8 @@ def task_context(task: Task, node: Node) -> Struct:
 
 
 def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
-    """Return a function that expands a task's templates. All templates that it expands share one limit on the amount of
-    work (`Allowance`)."""
+    """Return a function that expands Go templates such as `{{.Task.Slot}}` for this task. All calls of that function
+    share one budget of evaluation steps and characters (`Allowance`)."""
     context, allowance = task_context(task, node), Allowance()
 
     def expand(where: FieldPath, text: str) -> str:

@@ -632,8 +632,8 @@ def _port(where: FieldPath, port: PortConfig) -> Problems:
 
 
 def _attachments(task: TaskSpec) -> Problems:
-    """Yield the problems with the addresses in a task's network attachments. Every node on a network receives these
-    addresses, so a malformed one would block all of those nodes."""
+    """Yield the problems with the addresses in a task's network attachments. These addresses are sent to every node on
+    the network, so a malformed one would keep all of those nodes from applying their network configuration."""
     for index, each in enumerate(task.networks):
         if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
             yield FieldProblem(

@@ -28,9 +28,11 @@ class Problem:
 
 
 def forms_groups(service: ServiceSpec) -> bool:
-    """Return whether the service's volumes form a consistency group. Only replicated services form groups. Jobs and
-    standalone containers do not, because they are short-lived. Global services do not, because they are not bound to a
-    volume's home node."""
+    """Return whether the service's volumes form a consistency group, which is replicated, backed up and failed over as
+    one unit. That is so only for replicated services.
+
+    Jobs and standalone containers are excluded because they are short-lived. Global services are excluded because each
+    of their tasks uses the volume on its own node, wherever the other services keep their data."""
     return service.mode.kind == "replicated" and not service.standalone
 
 
@@ -125,9 +127,12 @@ def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> s
 
 
 def unfenced(group: Sequence[Volume], services_with: ServicesWith) -> Iterator[tuple[str, ServiceSpec]]:
-    """Yield (volume name, service) for each service that writes to a volume of the group, but mounts none of the
-    group's volumes that have `failover` set. A node that is cut off from the managers would keep such a service
-    running, because it stops only the services with a `failover` volume."""
+    """Yield (volume name, service) for each service that could keep writing to one of the group's volumes after a
+    failover.
+
+    A node that is cut off from the managers stops only the services that mount a volume with `failover` set (fencing).
+    So a service is yielded if it writes to a volume of the group, but mounts none of the group's volumes that have this
+    setting."""
     specs = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume.spec for volume in group}
     fenced = {name for name, spec in specs.items() if spec.failover is not None}
     for name in specs:

@@ -54,8 +54,8 @@ _TOO_DEEP = "template: the expressions are nested too deeply: simplify the templ
 
 
 class Allowance:
-    """The remaining budget of steps and characters for a user's templates. It keeps a template from tying up the daemon
-    that executes it."""
+    """The remaining budget for executing a user's templates: a number of evaluation steps, and a number of characters
+    to process. The budget keeps a template from tying up the daemon that executes it."""
 
     def __init__(self) -> None:
         self._steps = STEPS

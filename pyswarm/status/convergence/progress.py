@@ -300,8 +300,8 @@ def _no_capacity_reason(service: Service) -> Reason | None:
 
 
 def _inferred_reason(snapshot: _Snapshot, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
-    """Return what a task is waiting for, when its own record has no reason. It is inferred from the service's update
-    and the slot's other tasks."""
+    """Return the `Reason` that explains why a task has not converged, for a task that has no reason recorded. It is
+    inferred from the service's update and from the other tasks in the same slot (replica)."""
     if not wanted(task):
         return reason(Code.STOPPING)
     if running(task):
@@ -319,8 +319,8 @@ def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
 
 
 def _notes(snapshot: _Snapshot) -> Iterable[str]:
-    """Yield notes for the user: that a canary phase ended without testing the new version, and on which nodes a global
-    service cannot be deployed or updated now."""
+    """Yield notes to show with a service's progress. One note says that the update's canary phase ended without testing
+    the new version. The others name the nodes on which a global service cannot be deployed or updated now."""
     status = snapshot.service.update_status
     if status is not None and status.canary_untested is not None:
         yield status.canary_untested.text
