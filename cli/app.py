@@ -97,8 +97,11 @@ class App:
                 await endpoint.learn(client)
 
     def _local(self, synchronous: bool) -> Client:
-        """Connect to the manager on this machine. For root, stopped daemons are started first if no init system manages
-        them. If the manager should be running and is not, the error quotes its log."""
+        """Connect to the manager on this machine.
+
+        If this runs as root, first start the node's daemons if they are stopped and no init system manages them. If the
+        manager should be running and is not, the raised error quotes the manager's log.
+        """
         from pyswarm.client import Client
 
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():

@@ -79,10 +79,11 @@ class Endpoint:
         return self._tunnel.simple_client() if synchronous else await self._tunnel.client()
 
     def _verify(self, address: Address, tunnel: Tunnel) -> None:
-        """Raise Unavailable if an SSH address that was learned from the cluster leads to a different cluster.
+        """Raise Unavailable if the SSH address `address` leads to a different cluster than the context's.
 
-        This can happen because a node's private address may belong to another machine on the client's network. No check
-        is needed for an address that the user gave or that has worked before, or with TLS, which verifies the root CA.
+        This can happen with a manager's address that was learned from the cluster: on the client's network, the same
+        private IP address may belong to another machine. The check is skipped for an address that the user gave or that
+        has worked before. It is also skipped with TLS, which already verifies the cluster's root CA.
         """
         used = (*map(str, ssh_address.parse_list(self._host)), *self._known.logins.values())
         if self._tls is not None or str(address) in used:
@@ -138,8 +139,9 @@ def with_ssh_managers(known: KnownNodes, managers: Sequence[Node], used: Address
 
 
 def ssh_candidates(host: str, known: KnownNodes) -> list[Address]:
-    """Return the SSH addresses to try, in order: the one that answered last, those in `host`, then those learned from
-    the cluster. Does no I/O."""
+    """Return the managers' SSH addresses in the order in which to try them: the most recent one that worked, then those
+    listed in `host`, then those learned from the cluster. Does no I/O.
+    """
     learned = map(ssh_address.parse, known.managers)
     addresses = dict.fromkeys((*ssh_address.parse_list(host), *learned))
     return sorted(addresses, key=lambda address: str(address) != known.preferred)

@@ -18,8 +18,9 @@ if TYPE_CHECKING:
 
 GRACE_PERIOD = 10.0
 STOP_MARGIN = 60.0
-"""Seconds to wait for a container to stop, in addition to its stop grace period. A working node kills the container
-within this time."""
+"""Seconds to wait for a container to stop after its stop grace period has ended. This is enough time for a working node
+to kill the container.
+"""
 
 
 @dataclass(frozen=True, slots=True)

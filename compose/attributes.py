@@ -4,9 +4,9 @@ A mapping is declared as a subclass of `Part`, with one class attribute per key.
 (a `Shape`), which defines the accepted syntax and the value's type. Wrapper functions add further properties:
 `given(TEXT, "tcp")` declares a string with the default "tcp".
 
-The subclass has two uses. Its `shape` parses and validates the mapping in a file. Calling the subclass creates a typed
-value, an instance of a pydantic model (see `model`). That model is built lazily, because importing pydantic takes
-longer than reading a file.
+The subclass has two uses. Its `shape` attribute parses and validates the mapping in a file. Calling the subclass
+creates a typed value: an instance of a pydantic model that the function `model` generates from the subclass. The model
+is generated only on first use, because importing pydantic takes longer than loading a Compose file.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = TypeVar("P", bound="Part")
 NATURAL = object()
-"""Stands for the default that follows from an attribute's type: "", 0, an empty list, or a nested mapping
-with its own defaults.
+"""A sentinel for an attribute without an explicit default. The default then follows from the attribute's type: "", 0,
+an empty list, or a nested mapping with its own defaults.
 """
 
 
@@ -47,9 +47,10 @@ class Attribute:
 
 
 def _attribute(shape: Any, **properties: object) -> Any:
-    """Return a copy of an attribute declaration with the given properties set.
+    """Return an `Attribute` (the declaration of one Compose key) with `properties` set. `shape` is the key's parser, or
+    an existing `Attribute` whose other properties are copied.
 
-    The return type is `Any` because type checkers must see the result as a `Shape`.
+    The return type is `Any` so that type checkers accept the result wherever they expect a parser (`Shape`).
     """
     attribute = Attribute(shape)
     if isinstance(shape, Attribute):
@@ -97,10 +98,10 @@ class Part:
         open_ended: bool = False,
         deprecated: Mapping[str, str] | None = None,
     ) -> None:
-        """Build the `Shape` that parses the mapping which a subclass declares.
+        """Build `cls.shape`, the parser for the Compose mapping that the subclass declares.
 
-        The keyword arguments are passed to `compose.shapes.Obj`. Every name in the subclass that does not
-        start with `_` is a key of the mapping.
+        Every class attribute whose name does not start with `_` declares one key of the mapping. The keyword arguments
+        are passed to `compose.shapes.Obj`.
         """
         fields = dict(cls.shape.fields)
         required: list[str] = []

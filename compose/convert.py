@@ -76,8 +76,9 @@ class StackSpecs:
 def convert_stack(project: Project, stack: str, *, one_machine: bool = False) -> StackSpecs:
     """Convert `project` to the specs of the stack named `stack`.
 
-    `one_machine` selects the behavior of `compose up`: as in Docker Compose, the missing host directory of a bind mount
-    may be created. Otherwise it is never created, so that it does not appear on some node by accident.
+    `one_machine` selects the behavior of `compose up`: as in Docker Compose, a bind mount's host directory may be
+    created if it is missing. Without `one_machine` the directory is never created, because it would appear on whichever
+    node runs the task.
 
     Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
     cannot be published.

@@ -43,8 +43,11 @@ class _Environment(Mapping[str, str]):
 
 
 def parse(source: Source, lookup: Lookup = nothing, above: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Parse an environment file. `lookup` is the surrounding environment, which takes precedence in interpolation;
-    `above` holds the variables of earlier files. Raises ComposeErrors with the line number."""
+    """Parse an environment file, and return its variables. Raises ComposeErrors with the line number.
+
+    A `${NAME}` in a value is looked up in the surrounding environment (`lookup`) first. `above` holds the variables of
+    the env files that were read before this one, which values may also refer to.
+    """
     return _Parser(source, lookup, above or {}).parse()
 
 

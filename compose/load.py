@@ -77,9 +77,9 @@ def load_project(
     `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
     `COMPOSE_PROFILES`. With `strict`, warnings are errors.
 
-    `use` is a function that the caller will apply to the project next, such as the conversion to specs. It is called
-    here only if loading fails and all errors are unknown keys, so that the user sees the errors of `use` in the same
-    report.
+    `use` is the caller's next step for the project, such as the conversion to specs. It only serves to make the error
+    report complete: if the only errors in the files are unknown keys, `use` is tried on the project, and its errors are
+    reported together with those.
 
     Raises `compose.errors.ComposeErrors` with every problem found.
     """
@@ -100,8 +100,11 @@ def load_template(
     stdin: Callable[[], str] | None = None,
     passes: Passes = ALL_PASSES,
 ) -> dict[str, object]:
-    """Load the canonical form without interpolating variables, for `compose config --no-interpolate`. Values that
-    contain variables are not validated, env files are not read, and no variable is looked up."""
+    """Load the Compose files and return the merged project in canonical (long) syntax, but with `${VARIABLES}` left as
+    written, for `compose config --no-interpolate`.
+
+    Values that contain variables are not validated, env files are not read, and no variable is looked up.
+    """
     with _gc_disabled():
         loader = _Loader(files, project_directory, env_files, environ, stdin, passes)
         return loader.template(project_name, profiles)
@@ -127,8 +130,11 @@ def list_variables(
 
 @contextmanager
 def _gc_disabled() -> Generator[None, None, None]:
-    """Disable garbage collection during the block. Trees have no cycles, and a large file creates a million long-lived
-    objects; scanning them repeatedly would take as long as the loading itself."""
+    """Disable Python's cyclic garbage collector during the `with` block, to speed up loading.
+
+    A large Compose file creates a million long-lived objects, and scanning them repeatedly would take as long as the
+    loading itself. The scans are not needed, because the parsed YAML trees have no reference cycles.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -489,8 +495,10 @@ class _Loader:
         return {**found, **layer.environment}
 
     def _import(self, root: Node, included: Node, path: str, entry: Node) -> Node:
-        """Add the included definitions to `root`. Identical duplicates are allowed; different definitions with the same
-        name are an error."""
+        """Return the project tree `root` with the services, networks and other definitions of an `include`d file added.
+
+        A name that both define is an error, unless the two definitions are identical.
+        """
         value = dict(mapping(root))
         for kind, node in mapping(included).items():
             if kind == "name" or kind.startswith("x-"):
@@ -564,9 +572,9 @@ class _Loader:
 
     @contextmanager
     def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
-        """Report the errors from parsing an env or label file.
+        """Catch the errors from parsing an env file or label file in the `with` block, and add them to the report.
 
-        An error without a line number is reported where the Compose file refers to that file.
+        An error without a line number gets the position of `file`, the value in the Compose file that names the file.
         """
         try:
             yield

@@ -2,7 +2,9 @@
 Specification.
 
 Mappings merge key by key, lists append, and any other value is replaced by the later one. The table `RULES` holds the
-exceptions. Both sides are in canonical form. `!reset` removes a value, and `!override` replaces it."""
+exceptions. The YAML tag `!reset` removes a value, and `!override` replaces it. Both inputs of a merge must already be
+in canonical form, with short syntaxes expanded.
+"""
 
 from __future__ import annotations
 
@@ -222,7 +224,8 @@ def settle(node: Node) -> Node:
 def drop_repeats(root: Node) -> Node:
     """Remove duplicates from the lists whose entries are identified by a key (`_KEYED`), such as a service's ports.
 
-    Of two entries with the same key, the last wins. This applies the rule for merging files to a single file too.
+    Of two entries with the same key, the last wins. Merging two files follows the same rule; this function applies it
+    to duplicates within one file.
     """
     for pattern, key in _KEYED.items():
         root = changed(root, pattern, partial(_deduplicated, key=key))

@@ -1,7 +1,9 @@
-"""The Compose file model: every attribute, declared once as the shape of its value (see `compose.attributes`).
+"""The model of a Compose file. Every attribute is declared once, with the parser for its value (see
+`compose.attributes`).
 
-The declarations follow the specification's JSON schema. A test checks that they agree, apart from listed differences.
-`x-pyswarm` holds pyswarm's extensions."""
+The declarations follow the JSON schema of the Compose Specification; a test checks this, apart from the exceptions that
+it lists. pyswarm's own extensions are under the key `x-pyswarm`.
+"""
 
 from __future__ import annotations
 

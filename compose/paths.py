@@ -30,8 +30,8 @@ class Resolver:
     """Resolves the relative paths in one Compose file, whose directory is `base`.
 
     By default, paths become absolute. If a `project` directory is given, they become relative to that directory
-    instead. They are then left unchanged if `own` is true, which marks one of the project's main files, as opposed to
-    an included or extended one.
+    instead. `own` is true for one of the project's main files, as opposed to an included or extended file. If both
+    `project` and `own` are set, paths are left unchanged.
     """
 
     def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:

@@ -76,8 +76,8 @@ class StackState:
 class Version:
     """The stored secret or config that a deploy would use for one entry of the Compose file.
 
-    Secrets and configs are immutable, so changed content gets a new object, called a version. Only the
-    managers can compare the contents, so they report which version applies.
+    Secrets and configs are immutable, so changed content gets a new object, called a version. A client cannot read
+    stored secrets to compare them with the file, so the managers report which version applies.
     """
 
     name: str
@@ -145,10 +145,14 @@ class StackPlan:
 def plan_stack(
     desired: StackSpecs, current: StackState, prune: bool, versions: Versions | None = None
 ) -> StackPlan:
-    """Plan the changes that turn the stack into `desired`. With `prune`, objects that are no longer in it are removed.
-    Without `versions`, configs are compared here and the data of secrets is not compared.
+    """Plan the changes that turn the `current` stack into `desired`. With `prune`, objects that are not in `desired`
+    are removed.
 
-    Raises Invalid for a dependency cycle, naming the services in it."""
+    `versions` is the managers' report of which stored secrets and configs match the desired content. Without it, this
+    function compares the content of configs itself, and cannot detect a changed secret value.
+
+    Raises Invalid for a dependency cycle, naming the services in it.
+    """
     graph = dependency_graph(desired)
     order = _waves(graph)
     names = {network.id: network.spec.name for network in current.networks}

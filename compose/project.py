@@ -77,10 +77,12 @@ class Project:
         return path, self.position(*steps)
 
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
-        """Return the output of `docker compose config --format json` as plain values.
+        """Return the project as plain dicts and lists, in the form that `docker compose config --format json` prints.
 
-        Resources that no enabled service uses are omitted, as are `env_file` entries, whose variables appear in
-        `environment`. `escape` doubles dollar signs, so that the output loads to the same project again."""
+        Networks, volumes, secrets and configs that no enabled service uses are omitted. `env_file` entries are omitted
+        too, because their variables appear in `environment`. `escape` writes each `$` as `$$`, so that loading the
+        output gives the same project again.
+        """
         return canonical_form(self.tree, escape=escape, keep_env_files=keep_env_files)
 
     def hash(self, service: str) -> str:
@@ -120,8 +122,8 @@ _JSON_ONLY: Mapping[str, Mapping[str, object]] = {
     "networks": {"ipam": {}},
     "deploy": {"resources": {}, "placement": {}},
 }
-"""Empty values that are printed in JSON but omitted from YAML, because `docker stack` rejects some of them in a Compose
-file.
+"""Empty values that `compose config` prints in JSON output but omits from YAML output. The YAML may be used as a
+Compose file, and `docker stack` rejects some of these values.
 """
 
 
@@ -258,8 +260,8 @@ _COLLECTIONS = frozenset(
         "ulimits",
     )
 )
-"""Mappings that are omitted from the output when empty. Any other mapping is printed even when empty, because its
-presence has a meaning.
+"""Names of the mappings that `compose config` omits when they are empty. Any other mapping is printed even when empty,
+because its presence has a meaning.
 """
 
 

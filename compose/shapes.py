@@ -42,7 +42,8 @@ if TYPE_CHECKING:
 else:
 
     class _Value:
-        """The run-time stand-in for the generic `_Value` that type checkers see. It ignores its type parameter.
+        """The run-time version of `_Value`. Type checkers see a generic class of this name instead; this one accepts
+        `_Value[T]` and ignores `T`.
 
         Real generic classes would slow down the start of every command.
         """
@@ -343,8 +344,9 @@ class ListOf(Shape[list[A]]):
         scalar: bool = False,
         nullable: bool = False,
     ) -> None:
-        """`repeats` controls how duplicate scalars are handled. With `scalar`, a single item may be written without the
-        list. With `nullable`, the value may be null."""
+        """Create a parser for a list of `item`. `repeats` specifies whether duplicate scalar items are kept, dropped or
+        refused. With `scalar`, a single item may be written without the list. With `nullable`, the value may be null.
+        """
         self.inner = item
         self._repeats = repeats
         self._scalar = scalar

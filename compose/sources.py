@@ -134,9 +134,9 @@ def _variables_of(
 
 
 def _used(project: Project, files: Mapping[str, bytes], environ: Mapping[str, str]) -> set[str]:
-    """Return the names in `environ` that the project's files refer to.
+    """Return the names of the variables in `environ` that the project's files refer to.
 
-    Other variables are not stored, because they may hold unrelated secrets.
+    Only these variables are stored with the record of a deploy, because the others may hold unrelated secrets.
     """
     names = {"COMPOSE_PROFILES", *(variable.name for variable in project.variables)}
     for path in files.keys() - set(map(_normal, project.files)):  # the environment files

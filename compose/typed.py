@@ -1,5 +1,6 @@
-"""Typed values of a project's services, networks and volumes. They are created on first use, because commands that
-only inspect a file never need them."""
+"""Provides a project's services, networks and volumes as typed (pydantic) objects. Each is built on first use, because
+commands that only inspect a Compose file never need them.
+"""
 
 from __future__ import annotations
 
@@ -41,9 +42,10 @@ class Typed(Mapping[str, P]):
         return repr(dict(self))
 
     def _value(self, name: str, node: Node) -> P:
-        """Build the pydantic value of one entry.
+        """Build the pydantic object for one entry of the Compose file, such as a service.
 
-        The entry has already been validated, but a failure is still reported at its source position.
+        The loader has already validated the entry. If pydantic rejects it anyway, raise ComposeErrors with the position
+        in the file.
         """
         from pydantic import ValidationError
 

@@ -43,8 +43,9 @@ class Authenticator(Protocol):
         ...
 
     async def sign_in(self, given: Mapping[str, str], source: str) -> str:
-        """Exchange a token, or a name and password, for a session (the cookie's value). `source` is the client's
-        address. Raises PermissionDenied."""
+        """Exchange a token, or a name and password, for a session, and return the value for the session cookie.
+        `source` is the client's address. Raises PermissionDenied.
+        """
         ...
 
     async def user(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
@@ -64,9 +65,10 @@ class Authenticator(Protocol):
         ...
 
     def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
-        """Return a key and a client for sharing one copy of the cluster's state among users.
+        """Return a key that identifies which cluster objects `user` may see, and a client that can read exactly those.
 
-        Users who may see the same objects get the same key. The client can read exactly those objects.
+        Users who may see the same objects get the same key, so the server can keep one copy of the cluster's state for
+        all of them.
         """
         ...
 

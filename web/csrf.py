@@ -39,8 +39,9 @@ def loopback_only(name: str) -> bool:
 def check(request: web.Request, hosts: Hosts) -> None:
     """Raise PermissionDenied for a request that the web UI itself would not send.
 
-    The Host header reveals DNS rebinding. The Origin header reveals other sites, including those on another port of
-    this machine: browsers send it with every modifying request and every WebSocket.
+    The Host header is checked against `hosts` to block DNS rebinding attacks. The Origin header is checked to block
+    requests from other sites, including those on another port of this machine. Browsers send Origin with every
+    modifying request and every WebSocket, so such requests must have it.
     """
     host = request.headers.get("Host", "")
     try:

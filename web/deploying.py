@@ -55,9 +55,11 @@ class Submission:
     """Whether to resolve image tags to digests."""
     atomic: bool = False
     origin: StackSources | None = None
-    """Set if the user edited the files of an earlier revision: the directory, variables and profiles with which that
-    revision was loaded. Its `root` directory is used instead of UPLOAD_DIR, so that relative bind mounts keep their
-    paths. No file is read from that directory.
+    """Set if the upload is an edited copy of the files of an earlier deploy. It holds the directory, variables and
+    profiles that the earlier deploy used.
+
+    The uploaded files are then treated as if they were in that directory (`origin.root`) instead of in UPLOAD_DIR, so
+    that relative bind mounts resolve to the same host paths as before. Nothing is read from the directory itself.
     """
 
     @property
@@ -278,8 +280,8 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
 
 
 def _request(given: Submission, found: Loaded, specs: StackSpecs) -> DeployRequest:
-    """Build the deploy request. If the upload edits an earlier revision and `given.resolve` is false, services with an
-    unchanged image keep their pinned digests.
+    """Build the deploy request. If the upload is an edited copy of an earlier deploy's files and `given.resolve` is
+    false, a service whose image name is unchanged keeps the digest that it is pinned to.
     """
     from compose.deployment import request_of
 
@@ -312,9 +314,10 @@ async def plan(call: Call) -> web.StreamResponse:
 async def deploy(call: Call) -> web.StreamResponse:
     """Deploy the uploaded files in one request to the managers.
 
-    The browser follows the rollout by passing the response's `services` to `progress`. If the response's `supervised`
-    is true, the managers still have work to do (a `pre_deploy` command, or the possible rollback of an atomic deploy),
-    so the browser follows the stack's history instead.
+    The response lists the `services` to wait for, which the browser passes to the `progress` endpoint to follow the
+    rollout. If the response's `supervised` field is true, the browser follows the stack's history instead. That is the
+    case when the managers have more to do than update the services: run a `pre_deploy` command, or roll an atomic
+    deploy back if it fails.
     """
     given, found, specs = await _valid_specs(call)
     from compose import deployment

@@ -24,8 +24,8 @@ _BY_CODE: Mapping[str, tuple[str, str]] = {
     Code.NODE_UNHEALTHY: ("open_nodes", ""),
     Code.DISK_FULL: ("open_images", ""),
 }
-"""Maps a reason code (why a service is unhealthy) to the button's action, and to the name of the reason's argument that
-identifies the action's object ("" if there is none).
+"""Maps a reason code (why a service is unhealthy) to the button that the web UI offers for it, as (action, argument
+name). The reason's argument of that name identifies the object to act on; the name is "" if the action needs no object.
 """
 
 

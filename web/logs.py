@@ -1,7 +1,8 @@
 """Serve logs: pages of history, a live stream, and a download.
 
-Lines are sent as compact rows that refer to a table of tasks. The browser acknowledges each batch, so a slow,
-hidden or paused browser applies backpressure all the way to the nodes that read the log files.
+To keep messages small, a log line only refers to its task; the tasks' details are sent in a separate table. The browser
+acknowledges each batch of lines, so a slow, hidden or paused browser applies backpressure all the way to the nodes that
+read the log files.
 """
 
 from __future__ import annotations
@@ -140,10 +141,11 @@ class _Batch:
 
 
 async def _read_batch(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Batch:
-    """Read each task's last `tail` lines up to the time `before`.
+    """Read each task's last `tail` log lines up to the time `before`.
 
-    The same number of lines covers less time for a busy task than for a quiet one. To avoid gaps, the batch covers only
-    the period for which the lines of every task are complete. Older lines are left for the next page.
+    A busy task's `tail` lines reach less far back in time than a quiet task's. So that no task's lines are missing from
+    the merged log, the result goes back only as far as the busiest task's lines do. Older lines are left for the next
+    page of history.
     """
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
     found: list[LogMessage] = []

@@ -1,7 +1,8 @@
 """The process that serves the web UI on a manager: `python -m web.main STATE_DIR CONTROL page=FD`.
 
-The manager starts it on the first connection and passes it the listening socket (`manager.ui_socket`). It uses the
-manager's control API, and exits after a period without connections.
+The manager listens on the web UI's port (see `manager.ui_socket`). On the first connection, it starts this process and
+passes it the listening socket as `FD`. This process uses the manager's control API, and exits after a period without
+connections.
 """
 
 from __future__ import annotations
@@ -61,9 +62,11 @@ class Certificate:
         self.renew()
 
     async def add_hsts(self, request: web.Request, response: web.StreamResponse) -> None:
-        """Add the HSTS header, which makes browsers always use TLS, but only with a certificate from `--ui-cert`.
+        """Add the HSTS header, which makes browsers always use TLS, if the user supplied a certificate with
+        `--ui-cert`.
 
-        Browsers do not trust the node's own certificate, and HSTS would stop users from accepting it manually.
+        Otherwise the web UI uses the node's own certificate, which browsers do not trust, and HSTS would stop users
+        from accepting it manually.
         """
         del request
         if self.custom:

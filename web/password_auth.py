@@ -71,9 +71,10 @@ class PasswordAuth:
         return await self.user(user.session, refresh=True) if isinstance(user, SignedIn) else None
 
     def view(self, user: SignedInUser) -> tuple[Hashable, Client]:
-        """Return the key and client for sharing the cluster's state among users (see `Authenticator.view`).
+        """Return a key that identifies which cluster objects `user` may see, and a client that can read those objects.
 
-        Users with a cluster-wide role see everything, so they all get the same key and this process's own client.
+        Users with the same key share one copy of the cluster's state. Users with a cluster-wide role see everything, so
+        they all get the same key, and the web server's own client.
         """
         if isinstance(user, SignedIn) and any(not grant.stack for grant in user.grants):
             return "everything", self._client

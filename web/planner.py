@@ -1,6 +1,7 @@
-"""Compute a deploy's plan in a short-lived process, because networkx would add 11 MiB to the server permanently.
+"""Compute a deploy's plan in a short-lived child process. Planning imports networkx, which would permanently add 11 MiB
+to the web server's memory.
 
-Using pickle is safe here, because this module writes the data at both ends of the pipe.
+The two processes exchange pickled data. That is safe, because this module runs at both ends of the pipe.
 """
 
 from __future__ import annotations

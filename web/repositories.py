@@ -20,9 +20,11 @@ async def repositories(call: Call) -> web.StreamResponse:
 
 
 def _outcome(source: GitSource, newest: StackRevision | None) -> str:
-    """Return the state of the revision that was deployed from the repository's last commit.
+    """Return the outcome of the latest deploy from the git repository `source`. `newest` is the stack's newest revision
+    (recorded deploy).
 
-    If the stack has a newer revision, return "rolled back" if that revision is a rollback, and "replaced" otherwise.
+    If `newest` is that deploy, return its state. If the stack has been changed since, return "rolled back" if `newest`
+    is a rollback, and "replaced" otherwise.
     """
     if newest is None or newest.number == source.revision:
         return newest.state if newest else ""

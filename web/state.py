@@ -63,10 +63,10 @@ def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], A
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Stream the cluster's state to one browser, and fail when the user's permissions change.
+    """Stream the cluster's state to one browser, and end the stream with an error if the user's permissions change.
 
-    Several users share one event stream from the managers, so the managers cannot cut off a single user. This handler
-    therefore watches the user's permissions itself.
+    This handler must watch the permissions itself. The state comes from an event stream that the web server shares
+    among several users, so the managers cannot end that stream for just one of them.
     """
     user = await call.auth.refresh(call.user)
     if user is None:

@@ -1,7 +1,8 @@
-"""Serve the terminal's iframe, and xterm.js from the package that ships it.
+"""Serve the iframe that contains the web UI's terminal, and the files of xterm.js from the package that ships them.
 
-xterm.js inserts inline style sheets, which the main page's content security policy forbids. The iframe allows them,
-and it keeps typed keys away from the web UI's shortcuts.
+The terminal needs an iframe because xterm.js inserts inline style sheets, which the main page's content security policy
+forbids. The iframe's policy allows them. The iframe also keeps typed keys from triggering the web UI's keyboard
+shortcuts.
 """
 
 from __future__ import annotations

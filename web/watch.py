@@ -1,7 +1,8 @@
-"""Keep a copy of the cluster's state from the control API's events, and send it to browsers.
+"""Keep a copy of the cluster's state up to date from the control API's events, and send it to browsers.
 
-A browser gets only the latest version of what changed since its last message, so a slow connection blocks nobody
-and needs no queue. Problems and advice come from the same functions as `pyswarm why`.
+Each message to a browser has only the latest version of the objects that changed since the previous message. A slow
+browser therefore needs no queue and does not delay the others. The problems and advice that are sent with the objects
+come from the same functions as the output of `pyswarm why`.
 """
 
 from __future__ import annotations
@@ -68,8 +69,8 @@ class Viewer:
         self.refs: set[Ref] = set()
         self.statuses: set[Ref] = set()
         self.lost: str | None = None
-        """The change in the connection to the managers that the browser must be told about: the error text if they
-        became unreachable, "" if they are reachable again, or None if nothing changed.
+        """News about the web server's connection to the managers that this browser has not been sent yet: the error
+        text if the managers became unreachable, "" if they are reachable again, or None if nothing changed.
         """
         self.wakeup = asyncio.Event()
 
@@ -233,10 +234,11 @@ class Watch:
         self._objects.setdefault(kind, {})[obj.id] = obj
 
     def _with_spec(self, task: Task) -> Task:
-        """Return the task with its service's spec filled in, if the task runs the service's current spec version.
+        """Return the task with its `spec` filled in from its service, if the task runs the service's current spec
+        version.
 
-        The managers omit the spec from such tasks. Thousands of tasks then share one spec object. The spec is needed to
-        compare the task with later versions of the service.
+        The managers send such tasks without a spec. It is filled in now so that the task can still be compared with the
+        service after the service is updated. The spec is not copied, so thousands of tasks share one object.
         """
         service = self._objects.get("service", {}).get(task.service_id)
         if not isinstance(service, Service) or service.spec_version != task.spec_version:

@@ -57,9 +57,11 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Add the data of every volume that has a home node to the backup, and return the volumes' names.
+    """Add the data of every volume that has a home node (the node that stores it) to the backup, and return the
+    volumes' names.
 
-    Volumes that share a service are saved from one snapshot. Raises Conflict if a volume's node is unreachable.
+    Volumes that are mounted by the same service are saved from one snapshot. Raises Conflict if a volume's node is
+    unreachable.
     """
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
@@ -87,8 +89,12 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
 
 async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
-    """Ask the node that holds `volumes` for their archives, and write these into the backup. Returns the names of the
-    volumes written, because an older agent sends only the first."""
+    """Request a tar archive of each of `volumes` from the node that stores them, and write the archives into the
+    backup.
+
+    Returns the names of the volumes that were written. This may not be all of them: an agent older than 0.3.0 sends
+    only the first volume of a request.
+    """
     hooks = {
         volume.spec.name: {"before": volume.spec.before, "after": volume.spec.after} for volume in volumes
     }
@@ -128,8 +134,11 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
 
 
 async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
-    """Restore the volumes that have their own backup repository. Returns the names of the restored volumes, and of
-    those whose data exists only on lost nodes."""
+    """During a cluster restore, restore volumes to this node from their own backup repositories.
+
+    Volumes that this node already stores are skipped, as are those named in `loaded`, which came from the backup file.
+    Returns two lists of names: the restored volumes, and the lost ones, which have no repository or failed to restore.
+    """
     own = await client.get(Node, "self")
     received: list[str] = []
     lost: list[str] = []

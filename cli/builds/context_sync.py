@@ -83,9 +83,10 @@ class LocalContext:
     def __init__(
         self, context: Path, dockerfile: str, extra_contexts: Sequence[tuple[str, Path]] = ()
     ) -> None:
-        """List and hash the files, which blocks. Raises Invalid.
+        """List and hash the files of the build context. This blocks, and raises Invalid if a file cannot be read.
 
-        `extra_contexts` has one pair per additional context: its folder in the node's mirror, and its local path.
+        `extra_contexts` has one pair per additional build context: the folder that holds it in the node's copy of the
+        files, and its local path.
         """
         folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
         folders += [

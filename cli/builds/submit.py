@@ -94,8 +94,11 @@ async def _build_from_mirror(
     node: str,
     on_progress: node_client.Say,
 ) -> Identified | None:
-    """Build from the node's copy of the context, sending only the changes. Returns None if the context must be sent
-    as an archive instead, because it has special or too many files, or the node is older than 0.3.0."""
+    """Build an image from the node's copy of the build context (its mirror), sending only the files that changed.
+
+    Returns None if the context must be sent as an archive instead: it contains devices or named pipes, it has too many
+    files, or the node runs a pyswarm older than 0.3.0.
+    """
     context_dir = Path(request.context)
     context_archive.require_directories(context_dir, extra_contexts)
     name, outside = _dockerfile(request)

@@ -422,10 +422,12 @@ def info(format: str) -> None:
 
 
 def _local_info(app: App) -> tuple[str, InfoResponse] | None:
-    """Answer `pyswarm info` from local files, on a machine that runs no usable manager.
+    """Answer `pyswarm info` from local files, on a machine that has no manager to ask.
 
-    Returns the swarm state (inactive, locked, or active on a worker) and the details. Returns None for a remote
-    context, on an unlocked manager, and if this user cannot read the files."""
+    Returns the swarm state and the details. The state is "inactive" outside a cluster, "locked" on a manager that waits
+    for its unlock key, and "active" on a worker. Returns None if the command targets a remote cluster, if this machine
+    is an unlocked manager, or if this user cannot read the files.
+    """
     from pyswarm.api import InfoResponse
     from pyswarm.host import nodeconfig
 

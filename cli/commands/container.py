@@ -43,8 +43,8 @@ UNSUPPORTED: Mapping[str, str] = {
     "stop": "use `pyswarm service scale SERVICE=0`; `pyswarm kill` sends a signal",
     "update": "use `pyswarm service update`",
 }
-"""Docker commands that are refused because only a container's service may change it, each with the command to
-use instead.
+"""Maps each refused `docker container` subcommand to a hint about what to use instead. They are refused because a
+container can be changed only through its service.
 """
 ALTERNATIVES: Mapping[str, str] = {
     "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",

@@ -100,9 +100,9 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
 
 
 def _add_and_remove(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
-    """Return a list or label mapping with entries added and removed.
+    """Return the node setting `present`, a list or a mapping of labels, with entries added and removed.
 
-    A generic resource is matched by its kind, such as `gpu`.
+    Entries are identified by the part before any `=`, so removing `gpu` removes the generic resource `gpu=2`.
     """
     rows = dict(present) if isinstance(present, Mapping) else _by_kind(present)
     for each in removed:

@@ -47,8 +47,8 @@ def login(server: str, username: str, password: str, password_stdin: bool) -> No
 def _check(server: str, username: str, password: str) -> None:
     """Verify registry credentials from this machine.
 
-    If this machine cannot reach the registry, ask the manager's node to verify them: it may have a proxy, or
-    allow the registry without TLS.
+    If this machine cannot reach the registry, ask the connected manager's machine to verify them. That machine may
+    succeed because it has an HTTP proxy, or is configured to use the registry without TLS.
     """
     from pyswarm.api.node_commands import CheckLogin
     from pyswarm.remote.node_client import ask

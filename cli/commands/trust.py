@@ -25,8 +25,9 @@ if TYPE_CHECKING:
 POLL_INTERVAL = 0.2
 """Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
-"""Seconds to wait for an unlocked manager to become ready. Time in which the daemons use the CPU or wait for the disk
-does not count."""
+"""Seconds to wait for an unlocked manager to become ready. Only idle time counts: the timer does not run while the
+node's daemons use the CPU or wait for the disk.
+"""
 BAR = 40
 MAX_NAMED_NODES = 5
 """The progress display names the nodes that have not rotated yet only if there are at most this many."""
@@ -190,8 +191,9 @@ async def _root(client: Client) -> str:
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
-    """Show the rotation's progress until it completes. Tolerates unavailable managers, since the rotation continues
-    regardless."""
+    """Show the progress of a root CA rotation until it completes. If the managers become unavailable meanwhile, keep
+    polling, since the rotation is not cancelled by that.
+    """
     last: Rotation | None = None
     drawn = 0
     while last is None or not last.done:

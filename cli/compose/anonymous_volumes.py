@@ -1,8 +1,8 @@
-"""Lets a replacement container inherit the anonymous volumes of its predecessor, as with Docker Compose.
+"""Lets a recreated container keep the anonymous volumes of the container that it replaces, as with Docker Compose.
 
-By default the managers give each new task new anonymous volumes. To prevent that, the client turns each one into a
-named volume, with a generated name per replica. The volume also gets the label with which Docker marks anonymous
-volumes.
+By default, the managers give each new task new anonymous volumes. To prevent that, `pyswarm compose` turns each
+anonymous volume into a named volume, with a generated name per replica. The volume also gets the label with which
+Docker marks anonymous volumes.
 """
 
 from __future__ import annotations
@@ -33,8 +33,11 @@ Renewed = Literal["never", "changed", "always"]
 async def name_anonymous_volumes(
     scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Renewed
 ) -> StackSpecs:
-    """Return the specs with generated names for the anonymous volumes that Compose files and images declare. Existing
-    containers keep their volumes, except as `renew` specifies. `images` maps image names to ids."""
+    """Return the specs with generated names for the anonymous volumes that Compose files and images declare.
+
+    Services that are already deployed keep their volumes, unless `renew` asks for new ones: for all services
+    ("always"), or for those whose containers are recreated anyway ("changed"). `images` maps image names to ids.
+    """
     declared = dict(
         zip(
             images,

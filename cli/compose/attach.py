@@ -92,10 +92,11 @@ class Foreground:
         self._interrupted.set()
 
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, keep_running: bool) -> None:
-        """Report container exits until the command should end.
+        """Report container exits until `compose up` should end.
 
-        Ctrl-C, or an exit that aborts the run, stops all services and ends the wait. Unless `keep_running` is set, the
-        wait also ends once every container has exited and none will be restarted.
+        On Ctrl-C, or when a container's exit triggers an option such as --abort-on-container-exit, stop all services
+        and return. Unless `keep_running` is set, also return once every container has exited and none will be
+        restarted.
         """
         while True:
             await self._scope.refresh()
@@ -166,8 +167,10 @@ class Foreground:
         await signal_tasks(self._scope, living, "SIGKILL")
 
     def _code(self) -> int:
-        """Return the command's exit code: that of the --exit-code-from service, of the container that caused
-        the abort, or of an interrupt.
+        """Return the exit code of `compose up`.
+
+        With --exit-code-from, it is that service's exit code. Otherwise it is the code of the container whose exit
+        stopped the others (as with --abort-on-container-exit), or else `INTERRUPTED` after Ctrl-C, or else 0.
         """
         if self._exit_code_from:
             selected = [

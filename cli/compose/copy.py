@@ -146,8 +146,12 @@ async def _download(
 def extract(
     tar: tarfile.TarFile, name: str, target: Path, *, contents: bool = False, keep: bool = False
 ) -> None:
-    """Unpack the entry `name` as `target`, or into `target` if that is a directory. Never writes outside that location,
-    whatever the archive contains. Raises Invalid."""
+    """Unpack the file or directory `name` from `tar` to the path `target`, or into `target` if that is an existing
+    directory.
+
+    Never writes outside the destination, whatever the archive contains. Raises Invalid if the destination directory is
+    missing or the archive is rejected.
+    """
     if target.is_dir():
         directory, renamed = target, "." if contents else name
     elif str(target).endswith(os.sep):

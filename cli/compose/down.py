@@ -105,8 +105,9 @@ def _mounted_as_external(scope: Scope) -> set[str]:
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
-    """Delete the project's volumes, except the external ones. The Compose file specifies which are external; without a
-    file, the names in `external` are used."""
+    """Delete the project's volumes, except those declared `external: true` in the Compose file. If the command runs
+    without a Compose file, the argument `external` names the volumes to keep.
+    """
     from pyswarm.remote.volume_deletion import remove_volume
 
     declared: set[str] | None = None

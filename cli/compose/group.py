@@ -147,8 +147,9 @@ source_options = option_set(
     click.option("--project-directory", default="", hidden=True),
     click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
-"""Global `compose` options, such as -f, that may also follow the subcommand: `compose config -f FILE`. Only subcommands
-that need no cluster accept them there. See `Sources.of`."""
+"""Lets a subcommand accept global `compose` options, such as -f, after its own name: `compose config -f FILE`. Only
+subcommands that need no cluster do so. `Sources.of` reads the values.
+"""
 
 
 @compose.command()

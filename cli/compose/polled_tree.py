@@ -34,9 +34,9 @@ class PolledTree:
         """Do nothing: no resources are held between scans."""
 
     def _scan(self) -> set[tuple[str, tuple[int, ...]]]:
-        """Return each path with the mode, change time and size that reveal a change.
+        """Return each watched path with its mode, ctime and size, so that comparing two scans reveals what changed.
 
-        For a directory only the mode is used, because its times change whenever its entries do.
+        For a directory only the mode is included, because its ctime changes whenever an entry is added or removed.
         """
         found: set[tuple[str, tuple[int, ...]]] = set()
         for path in self._paths():

@@ -413,8 +413,8 @@ class Foreground:
     async def _early_exit_code(self, error: NotFound) -> int:
         """Return the exit code of a container that exited before the client could attach.
 
-        Raises NotStarted if the container could not start, and `error` if the node reports neither outcome
-        within a few seconds.
+        `error` is the error from the failed attach. It is raised again if the container is not reported as stopped
+        within a few seconds. Raises NotStarted if the container could not start at all.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REPORTED):

@@ -191,7 +191,8 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 async def _recreate(
     scope: Scope, services: Sequence[Service], previous: Collection[str], options: UpOptions
 ) -> None:
-    """Recreate a service's containers if one of them has exited, or if `options` force it.
+    """After the deploy of `compose up`, recreate the containers of each service that has an exited container, or for
+    which `options` force it.
 
     `previous` holds the task ids from before the deploy. A service that kept none of those tasks is skipped, because
     the deploy has already given it new containers.

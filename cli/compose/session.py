@@ -120,8 +120,9 @@ class Scope:
         return self.project
 
     def chosen(self, names: Sequence[str], *, one_offs: bool = False) -> list[Service]:
-        """Return the project's deployed services with these names, or all of them. Raises NotFound for a name that is
-        in neither the cluster nor the file."""
+        """Return the project's deployed services with these names, or all of them if `names` is empty. Raises NotFound
+        for a name that is neither deployed nor in the Compose file.
+        """
         from cli.compose.state import is_one_off, short_name
 
         known = {short_name(each) for each in self.services}

@@ -46,8 +46,9 @@ class StartupStatus:
     """One line per container that is not ready yet, with the reason."""
     failed: tuple[str, ...] = ()
     keys: Mapping[str, object] = field(default_factory=dict[str, object])
-    """For each line of `waiting`, a key by which the caller detects that it has already printed the line. The text may
-    contain a countdown that changes at every tick; the key changes only when the reason does."""
+    """Maps each line of `waiting` to a key with which the caller avoids printing the line twice. The text itself is
+    unsuitable, because it may contain a countdown; the key changes only when the reason for waiting does.
+    """
 
 
 def startup_status(
@@ -161,11 +162,13 @@ def _depended_on(services: Iterable[Service], condition: str) -> set[str]:
 def unhealthy(
     services: Sequence[Service], tasks: Sequence[Task], before: Collection[str], ids: Collection[str] = ()
 ) -> list[str]:
-    """Return an error for each container that must become healthy but is unhealthy.
+    """Return an error for each container that is required to be healthy but is unhealthy.
 
-    A container must become healthy if another service depends on its health, or if its service is in `ids`. The
-    managers would restart it, but the command fails instead of waiting for that, as Docker Compose does. `before` holds
-    the ids of tasks that were already unhealthy when the wait began; these are ignored.
+    Health is required if another service depends on it (`service_healthy`), or if the container's service is in `ids`.
+    The managers would eventually restart an unhealthy container, but like Docker Compose, the command fails instead of
+    waiting for the restart.
+
+    Tasks whose ids are in `before` are ignored: they were already unhealthy when the command began to wait.
     """
     needed = _depended_on(services, "service_healthy")
     found: list[str] = []
@@ -198,9 +201,10 @@ def obstacles(
     before: Collection[str],
     ids: Collection[str] = (),
 ) -> list[str]:
-    """Return the errors that make further waiting for the containers pointless, one per line.
+    """Return the errors that make it pointless to keep waiting for the containers to start.
 
-    See `unhealthy` for `before` and `ids`.
+    An unhealthy container is such an error if its service is in `ids` or another service depends on its health, unless
+    its task id is in `before` (see `unhealthy`).
     """
     problems = list(found.failed)
     if found.waiting:
@@ -248,11 +252,13 @@ async def wait_until_started(
     timeout: float | None = None,
     before: Mapping[str, str] | None = None,
 ) -> None:
-    """Wait until all containers of the services have started, printing a line for each.
+    """Wait until all containers of the services `ids` have started, printing a line for each container.
 
-    Raises NotStarted if a container fails, or if the remaining containers stay unschedulable or keep failing. Callers
-    that create containers pass the earlier result of `task_ids_by_name` as `before`, so that the lines can report which
-    containers were created or recreated.
+    Raises NotStarted if a container fails, or if the containers that have not started stay unschedulable or keep
+    failing.
+
+    `before` maps container names to the task ids that they had before the command changed anything (see
+    `task_ids_by_name`). With it, the printed lines also report which containers were created or recreated.
     """
     already_unhealthy = unhealthy_task_ids(scope.tasks)
     reported: set[object] = set()

@@ -130,8 +130,10 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
 
 
 def _docker_ignore(context: str, path: str) -> Patterns:
-    """Return the build context's `.dockerignore` patterns for a rule. They are relative to the context, so they apply
-    only to a rule that watches the context itself."""
+    """Return the build context's `.dockerignore` patterns for a `develop.watch` rule that watches `path`.
+
+    The patterns are relative to the context directory, so none are returned unless `path` is that directory.
+    """
     file = Path(context) / ".dockerignore" if context.startswith("/") else None
     if file is None or os.path.normpath(context) != path or not file.is_file():
         return ()

@@ -11,11 +11,11 @@ from pyswarm.host.nodeconfig import STATE_DIR, STATE_ENTRIES
 
 
 def is_ours(state: Path) -> bool:
-    """Return whether entries with pyswarm's names, such as `log` or `certs`, in this directory belong to pyswarm.
+    """Return whether pyswarm may treat entries such as `log` or `certs` in the state directory `state` as its own.
 
-    A directory that also holds unrelated files may have been given as --state-dir by mistake, so that such entries
-    could be the user's. In that case they count as pyswarm's only if the directory has a node's `node.json`, or if the
-    only such entry is `agent`, in which `leave` keeps volumes and images.
+    If the directory also holds unrelated files, it may have been given as --state-dir by mistake, and a `log` in it
+    could be the user's. Such a directory is accepted only if it has a node's `node.json`, or if it has none of
+    pyswarm's entry names except `agent`, where `pyswarm leave` keeps volumes and images.
     """
     if state == STATE_DIR or (state / "node.json").exists() or not _is_shared(state):
         return True
@@ -53,9 +53,12 @@ def create_state_directory(state: Path) -> None:
 
 
 def check_layers(state: Path) -> None:
-    """Raise Fatal if the file system cannot hold containers' writable layers. The kernel refuses an overlay on another
-    overlay (inside a container, for example), on NFS, FAT and others. This tries a mount in the nearest directory that
-    exists."""
+    """Raise Fatal if the file system of the directory `state` cannot hold containers' writable layers.
+
+    The layers need overlayfs, which the kernel refuses on NFS, on FAT, on another overlayfs (inside a container, for
+    example) and on some other file systems. To find out, this tries an overlay mount in `state`, or in its nearest
+    existing parent.
+    """
     existing = next(path for path in (state, *state.parents) if path.is_dir())
     with tempfile.TemporaryDirectory(prefix=".pyswarm-check-", dir=existing) as name:
         lower, upper, work, merged = (Path(name) / part for part in ("lower", "upper", "work", "merged"))

@@ -51,10 +51,10 @@ def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[P
 
 
 def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
-    """Return alternative lists of pip arguments that download this version, in the order in which to try them.
+    """Return alternative lists of pip arguments that download `version` of pyswarm, in the order in which to try them.
 
-    `origin` is pip's record of where the installed pyswarm came from. A package index is used only if the installed
-    version came from one, because an index may have an unrelated package named pyswarm. Does no I/O.
+    The download uses the same source as the installed pyswarm; `origin` is pip's record of that source. A package index
+    such as PyPI is not used as a fallback, because it may have an unrelated package named pyswarm. Does no I/O.
     """
     url = str(origin.get("url", ""))
     if not url:
@@ -65,11 +65,11 @@ def pip_candidates(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence
 
 
 def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[Path]:
-    """Yield wheels of a requirement for a node's architecture, one per supported Python version, starting with this
-    machine's version.
+    """Download and yield wheels of `requirement` for a node's CPU architecture: one per supported Python version,
+    starting with the Python version of this machine.
 
-    Each wheel is downloaded only when the caller asks for it. Source packages are left out, because they would be built
-    for this machine.
+    Each wheel is downloaded only when the caller asks for it. Source packages are not used, because pip would build
+    them for this machine instead of for the node.
     """
     machine = _WHEEL_ARCHITECTURES.get(architecture, architecture)
     tags = [*(f"manylinux_2_{minor}" for minor in _GLIBC_MINORS), "manylinux2014"]

@@ -33,8 +33,9 @@ if TYPE_CHECKING:
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
-"""Seconds to wait for the daemons to become ready. Time in which they use the CPU or wait for the disk does not
-count."""
+"""Seconds to wait for the daemons to become ready. Only idle time counts: the timer does not run while they use the CPU
+or wait for the disk.
+"""
 READY_CALL_TIMEOUT = 10.0
 
 PROGRAMS: Mapping[str, str] = {
@@ -357,8 +358,11 @@ def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports)
 
 
 def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str, Ports]:
-    """Return a manager's listen address and ports. The join port comes from --listen-addr, or else from
-    --advertise-addr, if either has one. Raises Invalid."""
+    """Return a manager's listen address and ports.
+
+    The port to which joining nodes connect is the one in --listen-addr, else the one in --advertise-addr, else
+    `ports.join`. Raises Invalid if two of the manager's ports are equal.
+    """
     listen, port = split_port(listen_addr)
     ports = replace(ports, join=port or advertise_port or ports.join)
     numbers = [ports.join, ports.api, ports.etcd_client, ports.etcd_peer]

@@ -31,11 +31,13 @@ TIMEOUT = 20.0
 """Seconds to wait for each answer of the manager, and for a leader election to finish."""
 RETRY = 0.5
 REGISTER_TIMEOUT = 60.0
-"""Seconds to wait for the agent to register. Time in which the daemons use the CPU or wait for the disk does not
-count."""
+"""Seconds to wait for the agent to register. Only idle time counts: the timer does not run while the node's daemons use
+the CPU or wait for the disk.
+"""
 MANAGER_TIMEOUT = 180.0
-"""Seconds to wait for a new manager to become a Raft voter. Time in which the daemons use the CPU or wait for the disk
-does not count."""
+"""Seconds to wait for a new manager to become a Raft voter. Only idle time counts: the timer does not run while the
+node's daemons use the CPU or wait for the disk.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -150,8 +152,10 @@ async def _etcd_version() -> str:
 
 
 async def _request_certificate(target: str, ca: bytes, request: IssueRequest) -> IssueResponse:
-    """Request the node's certificate, retrying while the managers have no leader or lose it. Retrying is safe: the
-    request names the node, which is admitted only once."""
+    """Request the node's certificate, retrying while the managers have no leader.
+
+    Retrying is safe: every attempt identifies the same node, and the managers admit a node only once.
+    """
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:

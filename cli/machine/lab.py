@@ -65,8 +65,11 @@ class Machine:
 
     @property
     def mount_namespace(self) -> Path:
-        """The file that keeps the machine's mount namespace alive. It is outside the machine's directory, because the
-        kernel refuses to bind a mount namespace at a path whose mounts propagate into that namespace."""
+        """The file on which this lab machine's mount namespace is bind-mounted to keep it alive.
+
+        The file cannot be in the machine's own directory. Mounts in that directory propagate into the namespace, and
+        the kernel refuses a bind mount that would make a mount namespace contain itself.
+        """
         return self.directory.parent / "namespaces" / self.name
 
     @property
@@ -96,20 +99,25 @@ class Machine:
 
     @property
     def python(self) -> str:
-        """The Python interpreter that runs pyswarm on this machine: the one in the virtual environment
-        `<directory>/env` if that exists, and otherwise the current one."""
+        """The Python interpreter that runs pyswarm on this lab machine: the one in the virtual environment
+        `<directory>/env` if that exists, and otherwise the one that runs this code.
+        """
         own = self.directory / "env/bin/python"
         return str(own) if own.exists() else sys.executable
 
     @property
     def _interpreter(self) -> list[str]:
-        """The command line that starts `self.python`. In the machine's own virtual environment, -P keeps a pyswarm
-        checkout in the working directory from shadowing the installed version."""
+        """The command line that starts `self.python`. If the lab machine has its own virtual environment, Python's -P
+        flag is added, so that a pyswarm checkout in the working directory does not shadow the version installed there.
+        """
         return [self.python] if self.python == sys.executable else [self.python, "-P"]
 
     def argv(self, command: Sequence[str]) -> list[str]:
-        """Return the command line that runs `command` on this machine. The program name `pyswarm` runs the machine's
-        own installation if it has one, and otherwise the installation that runs this code."""
+        """Return the command line that runs `command` inside this lab machine's namespaces.
+
+        If the command starts with `pyswarm`, it uses the machine's own installation of pyswarm if there is one, and
+        otherwise the installation that runs this code.
+        """
         program, *arguments = command
         if program == "pyswarm":
             # The module's name in 0.1.0, because a machine may run any release (see `environment`).
@@ -202,8 +210,10 @@ class Machine:
             time.sleep(0.01)
 
     def clear(self) -> None:
-        """Remove what a reboot loses: mounts, the run directory, cgroups, and all links except eth0. A disk that is
-        mounted at the state directory stays."""
+        """Remove the state that a real machine would lose in a reboot: mounts, the run directory, cgroups, nftables
+        rules, and all network interfaces except lo and eth0. A disk that is mounted at the state directory stays
+        mounted.
+        """
         unmount_below(self.state, itself=False)
         unmount_below(self.run)
         shutil.rmtree(self.run, ignore_errors=True)
@@ -254,8 +264,9 @@ class Lab:
     forwarding: str = ""
     """The host's ip_forward value before this lab enabled forwarding; "" if the lab did not set it."""
     bridges: Sequence[str] = ()
-    """The host's bridges before this lab enabled forwarding. If another bridge has appeared since, such as Docker's,
-    `down` leaves forwarding on."""
+    """The bridges that the host had before this lab enabled IP forwarding. If another bridge has appeared since, such
+    as Docker's, it may need forwarding too, so `lab down` leaves forwarding on.
+    """
 
     # ------------------------------------------------------------------------------ its parts
 

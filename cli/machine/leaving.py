@@ -25,8 +25,9 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
 
 DEMOTE_TIMEOUT = 60.0
-"""Seconds to wait for a leaving manager to become a worker. Time in which the daemons use the CPU or wait for the disk
-does not count."""
+"""Seconds to wait for a leaving manager to become a worker. Only idle time counts: the timer does not run while the
+node's daemons use the CPU or wait for the disk.
+"""
 NOTIFY_TIMEOUT = 5.0
 """Seconds that each manager has to acknowledge that this node has left."""
 KEPT = ("volumes", "images", "images-conf")
@@ -175,8 +176,10 @@ async def _demote_self(config: NodeConfig) -> bool:
 
 
 async def _notify_managers(config: NodeConfig) -> bool:
-    """Notify the managers that this node has left. Return True if a manager acknowledged it, unless this node is still
-    a manager itself."""
+    """Notify the managers that this node has left, and return whether one of them acknowledged it.
+
+    Always returns False if this node is a manager that has not been demoted.
+    """
     from pyswarm.api import Empty
     from pyswarm.transport.rpc import TLS, Stub, channel
 

@@ -25,8 +25,11 @@ def install_command() -> str:
 
 
 def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
-    """Return the install command that matches an installation. `origin` is pip's record of where pyswarm came from
-    (PyPA's direct_url.json); {} for an index."""
+    """Return instructions for installing pyswarm on another machine in the same way as it was installed on this one.
+
+    `prefix` is this installation's `sys.prefix`. `origin` is pip's record of where pyswarm came from (PyPA's
+    direct_url.json), or {} if it came from a package index.
+    """
     url = str(origin.get("url", ""))
     if prefix == PACKAGED:
         return _PACKAGE.format(version=version)

@@ -41,8 +41,8 @@ class UpgradeFailed(PyswarmError):
 class Stage(enum.Enum):
     """A stage of a node's upgrade: the text to show, and the stage's time limit as a multiple of `--timeout`.
 
-    INSTALLING and RESTARTING get longer limits, because in these stages the node rolls back by itself if it stops
-    making progress.
+    The command waits longer in INSTALLING and RESTARTING. In these stages it need not detect a stall quickly, because a
+    node that stops making progress rolls back by itself.
     """
 
     INSTALLING = "installing the package", 10
@@ -139,8 +139,11 @@ class Upgrade:
     # ------------------------------------------------------------------------------ before any change
 
     async def plan(self, only: Sequence[str], *, reinstall: bool) -> Sequence[Step]:
-        """Send the packages to the nodes that need them, and return those nodes in order. Nothing is installed yet.
-        Raises Invalid with the reasons of all nodes that cannot install them."""
+        """Send the new version's packages to the nodes that need them, and return one `Step` per node, in upgrade
+        order.
+
+        Nothing is installed yet. If any nodes cannot install the packages, raises Invalid with each node's reason.
+        """
         nodes = await self._client.nodes()
         chosen = [await self._client.get(Node, name) for name in only] or nodes
         outdated = [
@@ -261,10 +264,12 @@ class Upgrade:
             spent[stage] += self._clock.monotonic() - started_at
 
     async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
-        """Check the node once. Return its current stage and the reason why it is not healthy yet, or "".
+        """Check once on a node that is being upgraded. Return the stage of its upgrade, and the reason why it is not
+        healthy ("" if it is).
 
-        The stage is None once the node is healthy or its installer has given up. A node is healthy when it runs the new
-        version, it is ready, all managers are reachable, and its containers still run.
+        The stage is None when there is nothing left to wait for: the node is healthy, or the installation has failed.
+        Healthy means that the node runs the new version and is ready, all managers are reachable, and the node's
+        containers still run.
         """
         phase, text = await self._phase(step)
         if phase in ("taken back", "failed"):
@@ -305,8 +310,11 @@ class Upgrade:
         return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
 
     async def _wait_settled(self, step: Step, seconds: float) -> tuple[str, str]:
-        """Wait until the node's installer has finished, and return its last phase and message. If it has not finished
-        after `seconds`, return "" as the phase, and the reason as the message."""
+        """Wait until the upgrade installer on the node has finished, and return the phase and message that it last
+        reported.
+
+        After `seconds`, give up and return "" as the phase, with a message that explains why there is no result.
+        """
         end = self._clock.monotonic() + seconds
         while True:
             try:

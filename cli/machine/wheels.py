@@ -1,8 +1,9 @@
-"""Chooses the wheels that one node needs for an upgrade.
+"""Chooses the Python wheels that one node needs for an upgrade.
 
-Nodes install without a package index, and differ in architecture, Python version and installed packages. So the node's
-own pip decides: the upgrade is tried without changing anything, and the choice is revised after each of pip's errors,
-until pip succeeds. This works with nodes of every released version.
+Nodes install without a package index, so they must be sent every wheel that they need. Which ones those are depends on
+the node's architecture, Python version and installed packages. To find out, the node's own pip does a dry run of the
+upgrade. After each pip error, the set of wheels is revised and the dry run is repeated, until it succeeds. This works
+with nodes of every released pyswarm version.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ class WheelChoice:
 
     def __init__(self, named: Sequence[Path], download: Download) -> None:
         """Start with the wheels in `named`, which the user gave. If several are for the same package, the first is
-        chosen, and the others are kept as alternatives."""
+        chosen, and the others are kept to try if the node's pip rejects it.
+        """
         self._download = download
         projects = dict.fromkeys(map(_project_of, named))
         self._alternatives: dict[str, Iterator[Path]] = {

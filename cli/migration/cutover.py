@@ -1,8 +1,8 @@
-"""Moves a group of stacks that share networks or volumes from Docker to pyswarm, or back.
+"""Moves stacks from Docker to pyswarm, or back. Stacks that share networks or volumes move together, as a group.
 
 `journal.Phase` lists the steps. Two rules protect the data. First, Docker and pyswarm never run the stacks at the same
-time: each starts them only when the other is known to have stopped them. Second, no volume is overwritten: a copy is
-made next to the volume that it replaces, compared with its source, and then swapped in.
+time: each starts them only when the other is known to have stopped them. Second, no volume is overwritten in place: the
+incoming data is copied next to the existing volume and verified against its source, and only then are the two swapped.
 """
 
 from __future__ import annotations
@@ -52,8 +52,9 @@ class _Pair(TypedDict):
 
 
 class _FirstHealthy:
-    """A progress display for `converged` that prints nothing. It only records the time since which all services have
-    been healthy."""
+    """Records in `since` the time at which all services became healthy. It is passed to `converged` as the progress
+    display, in order to receive the status updates, but it prints nothing.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -255,9 +256,9 @@ class Cutover:
     async def revert(self, *, copy_back: bool, urgent: bool = False) -> None:
         """Return the stacks to Docker, from any phase of the migration.
 
-        With `copy_back`, the data written in pyswarm is copied back to Docker. Normally, most of it is copied while
-        pyswarm still runs the stacks. With `urgent`, which is for stacks that are down anyway, they are stopped before
-        anything is copied.
+        With `copy_back`, the volume data written under pyswarm is copied back to Docker. Normally, most of it is copied
+        while pyswarm still runs the stacks, to keep the downtime short. Set `urgent` if the stacks are down anyway:
+        they are then stopped before anything is copied.
         """
         copied: Sequence[VolumeCopy] = ()
         if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
@@ -279,8 +280,11 @@ class Cutover:
         self._report(f"Docker runs {self._names} again")
 
     async def _prepare_return(self, *, copy_back: bool) -> Sequence[VolumeCopy]:
-        """Check that Docker can take over. With `copy_back`, also copy the changed volumes to Docker while pyswarm
-        still runs the stacks. Returns the volumes that were copied."""
+        """Check that Docker can run the migrated stacks again.
+
+        With `copy_back`, also copy the volumes that changed since the migration to Docker, while pyswarm still runs the
+        stacks. Returns the volumes that were copied.
+        """
         try:
             removed, restarted = await self._docker.survey()
             if removed:
@@ -361,9 +365,11 @@ class Cutover:
         return Spare(volume=volume, name=name, inode=await self._send_command(volume, request))
 
     async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
-        """Run the final copy pass, from pyswarm to a spare Docker volume, for every volume that was written to.
+        """When a migration is reverted, do the final copy of each changed pyswarm volume into a spare: a new Docker
+        volume that is later swapped with Docker's original.
 
-        The volumes in `copied` have had two passes already, so only their latest changes are copied.
+        The volumes in `copied` were already copied while the stacks were running, so only their latest changes are
+        sent.
         """
         changed = [
             *copied,

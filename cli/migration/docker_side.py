@@ -99,8 +99,9 @@ class DockerSide:
         await self._wait_until_stopped(self._services)
 
     async def survey(self) -> tuple[list[str], list[str]]:
-        """Return two lists of service and container names: those removed from Docker since `stop` was called, and those
-        that are running again."""
+        """Check on the Docker services and containers that the migration stopped. Return two lists of names: those that
+        have since been removed from Docker, and those that are running again.
+        """
         removed, running = list[str](), list[str]()
         for service in self._services:
             try:

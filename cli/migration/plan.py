@@ -106,8 +106,10 @@ class SwarmService:
     name: str
     """Its name in pyswarm."""
     spec: Json
-    """The Swarm spec that `migrate --back` restores. The published ports that Swarm chose are written into it, and it
-    is constrained to the nodes that hold the service's data."""
+    """The Swarm service spec that `migrate --back` restores. It differs from the original in two ways: published ports
+    that Swarm assigned automatically are set explicitly, and placement constraints keep the service on the nodes that
+    hold its data.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

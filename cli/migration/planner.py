@@ -29,10 +29,11 @@ if TYPE_CHECKING:
 def plan(
     inventory: Inventory, target: Target, chosen: Mapping[str, str], moved: Collection[str] = ()
 ) -> list[Group]:
-    """Return the groups of stacks that must move together, in the order in which they are migrated.
+    """Return the stacks to migrate, in groups and in migration order. Stacks that share a network or volume form one
+    group and move together.
 
-    `chosen` maps a volume to the node that the user chose with --volume-node. `moved` holds the names of the stacks
-    that are already migrated.
+    `chosen` maps a volume to the node whose data the user selected with --volume-node. `moved` holds the names of the
+    stacks that are already migrated.
     """
     stacks = [each for each in _stacks(inventory, target, chosen) if each.name not in moved]
     graph: networkx.Graph[int | tuple[str, ...]] = networkx.Graph()

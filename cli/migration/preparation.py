@@ -78,10 +78,12 @@ class Preparation:
         await self._client.create(SecretSpec(name=secret.name, labels=labels, data=data))
 
     async def _copy_image(self, stack: Stack, service: ServiceSpec, nodes: Sequence[Node]) -> str:
-        """Put the service's image on every node that may run the service, and return its name pinned to a digest.
+        """Put the service's image on every node that may run the service, and return the image's name pinned to a
+        digest.
 
-        This is the exact image that Docker runs, even if its tag now points to another. It is pulled from the registry
-        if possible, so that later deploys also ask the registry. Otherwise it is copied from Docker.
+        The nodes get exactly the image that Docker runs, even if its tag now points to another image. If possible, they
+        pull it from its registry, so that later deploys also get the image from there. Otherwise it is copied from
+        Docker's image store.
         """
         image = stack.images[service.name]
         node_ids = [each.id for each in desired.possible_nodes(stack, service, nodes)]

@@ -151,8 +151,9 @@ def _service(
     owners: Mapping[str, str],
     networks: Mapping[str, Json],
 ) -> Entry:
-    """Return a service without the settings that it inherits from its image. `owners` has the service of each
-    container, by id."""
+    """Reconstruct a service's entry in a Compose file from its Docker container, leaving out the settings that the
+    container inherits from its image. `owners` maps container ids to service names.
+    """
     config, host, base = container["Config"], container["HostConfig"], image.get("Config") or {}
     own = {field: value for field, value in config.items() if value != base.get(field)}
     variables = (

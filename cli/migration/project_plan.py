@@ -178,8 +178,9 @@ def _address(host_ip: str) -> str:
 
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
-    """Map the mount path of each of a service's anonymous volumes to its volume name in pyswarm. The name has the form
-    that `pyswarm compose` uses, with a placeholder for the slot."""
+    """Map the mount path of each of a service's anonymous volumes to the name that the volume gets in pyswarm. As with
+    `pyswarm compose`, the name ends in a placeholder for the replica number.
+    """
     return {mount["Destination"]: f"{mount['Name'][:25]}-{SLOT}" for mount in anonymous_mounts(containers[0])}
 
 
@@ -246,8 +247,8 @@ def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
 def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
     """List the settings in which a container differs from its service in the Compose file.
 
-    They can differ if the file was edited after the container was created, or if it used variables of the shell that
-    ran `docker compose up`.
+    Differences arise if the file was edited after the container was created, or if the file refers to variables that
+    were set only in the shell that ran `docker compose up`.
     """
     wanted, config, base = spec.task.container, container["Config"], image.get("Config") or {}
     has, inherited = set(config.get("Env") or ()), set(base.get("Env") or ())

@@ -175,8 +175,9 @@ class _Planner:
         return SwarmService(id=service["ID"], name=f"{self._name}_{key}", spec=spec)
 
     def _require_running(self, service: Json) -> None:
-        """Block the migration if Swarm runs fewer replicas of the service than desired. The service would fail in
-        pyswarm too, and only after the downtime has begun."""
+        """Block the migration if Swarm runs fewer replicas of the service than desired. Such a service would not start
+        fully in pyswarm either, and the migration would then fail after the stack had already been stopped in Docker.
+        """
         name, wanted = (
             service["Spec"]["Name"],
             service["Spec"]["Mode"].get("Replicated", {}).get("Replicas", 0),
@@ -217,11 +218,13 @@ class _Planner:
     def _translate_placement(
         self, spec: Json, entry: Entry, containers: Sequence[tuple[Machine, Json]], data_nodes: set[str]
     ) -> None:
-        """Translate the constraints that name Swarm's nodes, and add constraints for the nodes with the service's data.
+        """Translate the service's placement constraints from Swarm's nodes to pyswarm's, and add constraints that keep
+        the service on the nodes with its data.
 
-        The added constraints always go into the saved Swarm spec, which `--back` restores. They go into the Compose
-        file only if the service mounts host paths, or has volumes on several nodes. In all other cases, pyswarm keeps
-        the service on its volumes' node without a constraint.
+        The added constraints always go into `spec`, the Swarm spec that `migrate --back` restores. They go into
+        `entry`, the service in the generated Compose file, only if the service mounts host paths or has volumes on
+        several nodes. Otherwise they are not needed there, because pyswarm itself keeps a service on the node that
+        holds its volumes.
         """
         placement = spec["TaskTemplate"].get("Placement") or {}
         own = placement.get("Constraints") or []
@@ -349,10 +352,11 @@ class _Planner:
     def _name_anonymous(
         self, service: Json, container: Json, key: str, containers: Sequence[tuple[Machine, Json]]
     ) -> dict[str, str]:
-        """Turn the anonymous volumes of a service with a single container into named volumes.
+        """If the service has exactly one container, turn its anonymous volumes into named volumes, so that their data
+        is migrated. With several containers, the anonymous volumes start empty in pyswarm.
 
-        Adds explicit mounts for them to `container`, the service's `ContainerSpec`, and returns a mapping from each
-        Docker volume name to the new name. The anonymous volumes of other services start empty.
+        Adds explicit mounts for the volumes to `container`, the service's `ContainerSpec`. Returns a mapping from each
+        volume's name in Docker to its new name.
         """
         mounts, named = list(container.get("Mounts") or ()), dict[str, str]()
         declared = {mount.get("Source") for mount in mounts}
@@ -423,8 +427,12 @@ class _Planner:
         ]
 
     def _machines_with_data(self, volume: str, holders: Sequence[Machine]) -> Sequence[Machine]:
-        """Return the machines from which a volume's data is copied: those on which a running task has it mounted. If no
-        task does, return the machines that have the volume, or only the one that the user chose."""
+        """Return the machines from which a Docker volume's data is copied. `holders` are all machines that have the
+        volume.
+
+        The result is the machines on which a running task mounts the volume. If there are none, it is the machine that
+        the user chose with --volume-node, or else all of `holders`.
+        """
         used = [each for each in holders if _task_mounts(each, volume)]
         hosts, choice = ", ".join(each.engine.name for each in used or holders), self._chosen.get(volume)
         found = used or [each for each in holders if choice in (None, each.engine.name)]

@@ -29,9 +29,10 @@ class Failures:
 
     @contextmanager
     def collect(self, name: str = "") -> Generator[None]:
-        """Catch an error raised in the block and save it for `finish`.
+        """Catch an error raised in the `with` block and save it, for `finish` to raise later.
 
-        `name` is the object's name, which is prefixed to an error that does not mention it.
+        If `name` is given, it is prefixed to the message. Pass it for errors that would not otherwise name their
+        object.
         """
         try:
             yield

@@ -118,8 +118,8 @@ def bar(done: int, desired: int, width: int = BAR) -> str:
 
 
 def block(found: Sequence[Progress], waiting: float, width: int, height: int) -> list[str]:
-    """Return the lines of the progress display: a bar per service, the reasons why tasks are pending, and the
-    countdown of the stability check.
+    """Return the lines of the progress display: a bar per service, the reasons why tasks are pending and, at the end,
+    the countdown "Waiting N seconds to verify that tasks are stable".
     """
     name = max((len(each.name) for each in found), default=0)
     lines: list[str] = []

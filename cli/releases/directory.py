@@ -37,11 +37,12 @@ async def deploy_directory(
     prune: bool = False,
     prepare: Callable[[StackSpecs], StackSpecs] = lambda specs: specs,
 ) -> DeployResponse:
-    """Load the Compose `files` below `directory`, validate them, `build` their images and deploy them as `release`.
+    """Load and validate the Compose `files` below `directory`, build their images by calling `build`, and deploy them
+    as a new revision of `stack`, with the deploy options in `release`.
 
-    Returns as soon as the managers have accepted the revision; use `pyswarm.remote.releases.outcome` to wait for the
-    rollout. If this raises, nothing has changed and no revision was made. All project files are read through `disk`.
-    `prepare` may change or refuse the specs before anything is built.
+    Returns as soon as the managers have accepted the deploy; use `pyswarm.remote.releases.outcome` to wait for the
+    rollout. If this raises, the stack is unchanged and no revision was recorded. All project files are read through
+    `disk`. `prepare` is called with the specs before anything is built, and may change them or raise an error.
     """
     check_name(stack)
     recorder, environ = Recorder(disk), environ or {}

@@ -40,9 +40,10 @@ async def pre_deploy(client: Client, revision: StackRevision, options: Mapping[s
 
 
 async def follow(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> None:
-    """Show the services' progress until the revision has succeeded. Raises NotConverged if it fails.
+    """Show the services' progress until `revision`, one deploy of a stack, has succeeded. Raises NotConverged if it
+    fails.
 
-    A failed atomic revision is rolled back automatically; the error is raised only after that rollback has ended.
+    A failed `--atomic` deploy is rolled back automatically; the error is raised only after that rollback has ended.
     """
     if not revision.atomic:
         try:
@@ -65,8 +66,12 @@ async def follow(client: Client, revision: StackRevision, options: Mapping[str, 
 
 
 async def _outcome(client: Client, revision: StackRevision, options: Mapping[str, Any]) -> StackRevision:
-    """Show progress until the leader has recorded the revision's outcome, and return the revision. A failure that this
-    client detects is ignored, because only the leader decides whether to roll back."""
+    """Show progress until the leader has recorded whether the deploy `revision` succeeded, and return the updated
+    revision.
+
+    If the progress display concludes that the deploy has failed, keep waiting: only the leader decides whether to roll
+    back.
+    """
 
     async def show() -> None:
         with suppress(NotConverged):

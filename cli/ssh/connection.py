@@ -23,8 +23,9 @@ _OPTIONS = (
     *("RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes", "PermitLocalCommand=no"),
 )
 _MAX_DIRECTORY_LENGTH = 45
-"""The longest allowed path of the socket directory. A socket's path has at most 103 bytes on macOS, and the name that
-`ssh` appends takes 58."""
+"""The maximum length in bytes of the path of the directory for SSH control sockets. On macOS, a Unix socket's path has
+at most 103 bytes, and the file name that `ssh` uses in the directory takes 58 of them.
+"""
 
 Stream = int | IO[bytes]
 

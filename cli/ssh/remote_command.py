@@ -29,7 +29,8 @@ _AS_ROOT = (
 def on_selected_machine(command: Callable[P, T]) -> Callable[P, T]:
     """Decorate a top-level command so that, with `-H ssh://...`, it runs as root on that server.
 
-    An SSH context does not have this effect: it can fail over between managers, so it identifies no single machine.
+    Selecting a context with SSH addresses does not make the command run remotely. A context can switch from one manager
+    to another, so it does not identify a single machine.
     """
 
     @functools.wraps(command)

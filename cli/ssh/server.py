@@ -47,8 +47,11 @@ class Server:
     def call(
         self, *arguments: str, stdin: bytes = b"", state_dir: str = "", show: Callable[[str], None]
     ) -> None:
-        """Call a function of `server.sh`, and pass each line of its output to `show`. Raises Fatal with its error, and
-        Unavailable if the connection fails."""
+        """Run a shell function of the script `server.sh` on the server, and pass each line of its output to `show`.
+
+        Raises Fatal with the function's error output if the function fails, and Unavailable if the SSH connection
+        fails.
+        """
         script = _SCRIPT.read_bytes()
         environment = ["env", f"PYSWARM_STATE_DIR={state_dir}"] if state_dir else []
         command = [*self.sudo, *environment, "bash", "-c", _LOAD, "bash", str(len(script)), *arguments]
@@ -90,8 +93,10 @@ def _feed(pipe: IO[bytes], *parts: bytes) -> None:
 
 
 def log_in(address: Address, ask_password: AskPassword) -> Server:
-    """Connect, and find out how to become root. Raises PermissionDenied if the login cannot, and Unavailable if the
-    connection fails."""
+    """Connect to the server over SSH, and find out how to run commands there as root: directly or with sudo.
+
+    Raises PermissionDenied if the SSH user cannot become root, and Unavailable if the connection fails.
+    """
     found = connection.run(address, ["sh", "-c", _IDENTIFY_LOGIN])
     words = (found.stdout.splitlines() or [""])[-1].split()
     if found.returncode or len(words) < 2 or words[0] not in ("root", "none", "sudo", "password"):

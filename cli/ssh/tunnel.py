@@ -33,8 +33,9 @@ _CHUNK = 256 * 1024
 
 
 class Tunnel:
-    """Opens connections to a manager. `addresses` is the order in which they are tried, and the one that
-    answered last moves to the front."""
+    """Opens connections to a manager through SSH. The managers' `addresses` are tried in order, and one that answers
+    moves to the front of the list.
+    """
 
     def __init__(
         self,
@@ -43,8 +44,10 @@ class Tunnel:
         tls: TLS | None = None,
         verify: Callable[[Address, Tunnel], None] | None = None,
     ) -> None:
-        """With `tls`, the connections go to the managers' API port, and the certificate decides the permissions.
-        `verify` may reject an address before its first use, by raising PyswarmError."""
+        """With `tls`, the tunnel leads to a manager's API port instead of its local socket, and the client certificate
+        determines the permissions. `verify` is called before an address is first used, and may reject it by raising
+        PyswarmError.
+        """
         self.addresses = list(addresses)
         self._tls = tls
         self._verify = verify
@@ -136,8 +139,10 @@ class Tunnel:
 
 
 def _read_greeting(opened: socket.socket) -> bytes:
-    """Return the status in the relay's greeting line, or b"" if the session ended without one. No bytes after that line
-    are consumed."""
+    """Read the greeting line that `relay.py` prints when it starts on the server, and return the status in that line.
+
+    Returns b"" if the SSH session ends without a greeting. No bytes after the line are consumed.
+    """
     line = b""
     with contextlib.suppress(ConnectionResetError):
         while byte := opened.recv(1):
