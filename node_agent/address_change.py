@@ -58,11 +58,10 @@ def source_address_towards(managers: Iterable[str]) -> str:
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
-    """Return the node settings that must change if the machine has lost the node's data path address (the IP address
-    used for overlay traffic), mapped to their new values.
+    """Return new values for the node's address settings, by setting name, if the machine's IP address has changed.
 
-    The result is empty if the machine still has that address, or has no usable new one. In the latter case, the call
-    may block for a while.
+    The result is empty if the machine still has its data path address (the one for overlay traffic), or has no usable
+    new address. Looking for a new address may block for a while.
     """
     if is_local_address(config.data_path_addr):
         return {}

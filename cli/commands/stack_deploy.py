@@ -1,4 +1,4 @@
-"""The `pyswarm stack` commands that read Compose files: deploy, plan and config."""
+"""The `pyswarm stack` commands that read Compose files: `stack deploy`, `stack plan` and `stack config`."""
 
 from __future__ import annotations
 

@@ -107,8 +107,9 @@ class ScheduledWork(VolumeWork, ABC):
         """Apply the function `change` to the volumes' records in one transaction. A volume is skipped if its home node
         (the node that has its data) has changed since `volumes` was read.
 
-        The node `node_id` may have preserved a volume's overwritten data as a new, separate volume. `kept` then maps
-        the original volume's name to the new volume's name, and a record is created for the new volume."""
+        A node that receives a replica may already have other data under that volume's name, which it keeps as a
+        separate volume. `kept` maps volume names to the names of such kept volumes on the node `node_id`. The same
+        transaction creates their records."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

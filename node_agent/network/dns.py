@@ -282,7 +282,7 @@ def open_sockets() -> Sockets:
 
 
 class DnsServer:
-    """Serves the resolvers of all tasks on the running event loop."""
+    """Answers the DNS queries of all containers on this node."""
 
     def __init__(self, zones: Mapping[str, Zone], host_upstream: Callable[[], Sequence[str]]) -> None:
         """Create the DNS server. `zones` maps network ids to zones; it is read for each query, and its owner

@@ -166,8 +166,8 @@ def wait_for(condition: Callable[[], object], seconds: float) -> bool:
 
 
 def watch_startup(config: NodeConfig, seconds: float) -> startup.StartupWatch:
-    """Return a `StartupWatch` that monitors this node's daemons while they start. `seconds` is how long they may be
-    idle without becoming ready."""
+    """Return a `StartupWatch` that monitors this node's daemons while they start. It gives up after `seconds`
+    without progress; time in which the daemons use or wait for the CPU or the disk counts as progress."""
     return startup.StartupWatch(
         config.state, config.run, seconds, systemd=config.service_manager == "systemd"
     )

@@ -1,4 +1,4 @@
-"""Names of registries in Docker's configuration and headers, and checking a login."""
+"""Registry logins: normalizes the registry names that Docker's clients use, and checks credentials."""
 
 from __future__ import annotations
 
