@@ -65,14 +65,14 @@ class Endpoint:
                 "`pyswarm context create` and select it with --context, or use ssh://user@host"
             )
         if synchronous:
-            raise NotUnderstood("TLS needs the gRPC library")
+            raise NotUnderstood("the synchronous client does not support TLS: use the asynchronous client")
         return Client(grpc_target([*rest.split(","), *self._known.managers]), tls=self._tls)
 
     async def _connect_over_ssh(self, synchronous: bool) -> Client:
         from cli.ssh.tunnel import Tunnel
 
         if synchronous and self._tls is not None:
-            raise NotUnderstood("TLS needs the gRPC library")
+            raise NotUnderstood("the synchronous client does not support TLS: use the asynchronous client")
         addresses = ssh_candidates(self._host, self._known)
         self._tried_first = addresses[0]
         self._tunnel = Tunnel(addresses, tls=self._tls, verify=self._verify)

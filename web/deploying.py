@@ -79,7 +79,7 @@ def read(body: Mapping[str, Any]) -> Submission:
         raise Invalid(f"the files are larger than {MAX_BYTES >> 20} MiB in total")
     main = body.get("main") or next(iter(found))
     if main not in found:
-        raise Invalid(f"{main} is not among the files")
+        raise Invalid(f"the main Compose file, {main}, is not among the uploaded files")
     return Submission(
         str(body.get("stack") or ""),
         main,
@@ -106,7 +106,10 @@ def _origin(given: Any) -> StackSources:
             "the editor's information about the deployed files (`origin`) is invalid: open the stack's files again"
         ) from None
     if not origin.compose_files:
-        raise Invalid("`origin` names no Compose file")
+        raise Invalid(
+            "the editor's information about the deployed files (`origin`) names no Compose file: "
+            "open the stack's files again"
+        )
     return origin
 
 

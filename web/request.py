@@ -124,7 +124,7 @@ class Socket:
             return True
         if isinstance(error, Exception) and not self.response.closed:
             if not isinstance(error, PyswarmError):
-                log.error("%s failed", self._request.path, exc_info=error)
+                log.error("WebSocket request %s failed", self._request.path, exc_info=error)
             await self.send_json({"error": str(error) or type(error).__name__})
         await self.response.close()
         return error is None or isinstance(error, Exception)

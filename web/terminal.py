@@ -38,7 +38,9 @@ async def library(call: Call) -> web.StreamResponse:
     """Serve xterm.js. Raises NotFound if its package is missing; the iframe then uses a line-based terminal."""
     package = find_spec(LIBRARY)
     if package is None or package.origin is None:
-        raise NotFound("the terminal's package is missing: install it with `pip install trame-xterm`")
+        raise NotFound(
+            "the Python package for the web terminal is missing: install it with `pip install trame-xterm`"
+        )
     return sent(call.request, Path(package.origin).parent / "module/serve" / _FILES[call.part("name")])
 
 

@@ -54,7 +54,8 @@ async def fail_over(call: Call) -> web.StreamResponse:
     volume, target = await call.get_object(Volume), await _target(call)
     if any(node.id == volume.node_id for node in await ready(call.client)):
         raise Conflict(
-            f"the node of volume {volume.spec.name} is up: move the volume instead, to keep its data"
+            f"cannot fail over volume {volume.spec.name} while its node is up: move the volume instead, "
+            "to keep its data"
         )
     return json_response({"id": (await call.client.bind(volume, target)).id})
 

@@ -187,7 +187,7 @@ class Watch:
                 log.info("cannot reach the managers: %s", error)
                 self._set_connection_error(str(error))
             except Exception as error:
-                log.exception("events could not be followed")
+                log.exception("reading the cluster's event stream failed unexpectedly; retrying")
                 self._set_connection_error(f"{type(error).__name__}: {error}")
             await asyncio.sleep(RETRY_DELAY)
 

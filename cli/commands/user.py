@@ -117,7 +117,7 @@ def password(name: str, password_stdin: bool) -> None:
     app = current_app()
     current_user = app.run(lambda client: client.info()).user
     if not name and current_user is None:
-        raise click.UsageError("specify a user")
+        raise click.UsageError("specify whose password to set: this connection is not signed in as a user")
     current = ""
     if current_user is not None and not any(grant.role == "admin" for grant in current_user.grants):
         current = (

@@ -177,7 +177,9 @@ def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) ->
     if what == "setenv":
         key, equals, value = text.partition("=")
         if not equals or not key:
-            raise ProviderFailed(f"service {name}: provider {kind} set {text!r}: it must be NAME=value")
+            raise ProviderFailed(
+                f"service {name}: provider {kind} sent an invalid setenv message {text!r}: it must be NAME=value"
+            )
         found[key] = value
     elif what == "info":
         report_step("Service", name, text)

@@ -315,7 +315,9 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
     while True:
         members = containers(services, scope.tasks)
         if not members:
-            raise NotFound(f"no containers for project {scope.name}: {', '.join(names)}")
+            raise NotFound(
+                f"no containers for project {scope.name} in the selected services ({', '.join(names)})"
+            )
         for each in members:
             if not each.has_finished or each.task.id in reported:
                 continue

@@ -26,8 +26,8 @@ def fetch(version: str, scratch: Path) -> Sequence[Path]:
         return _debian(version, scratch)
     if installed.kind == "checkout" or "dir_info" in origin:
         raise Invalid(
-            f"pyswarm was installed from a checkout here, so {version} cannot be downloaded: check it out with git, "
-            "run `make deb`, and pass the package"
+            f"pyswarm was installed from a checkout on this machine, so version {version} cannot be downloaded: "
+            "check that version out with git, run `make deb`, and pass the .deb file to `pyswarm upgrade`"
         )
     return _wheel(version, origin, scratch)
 

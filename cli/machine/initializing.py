@@ -177,7 +177,8 @@ def _recover(options: InitOptions) -> InitResult:
     host, _ = split_port(options.advertise_addr)
     if host and address_of(host) != config.advertise_addr:
         raise Invalid(
-            f"--advertise-addr {host}: this manager is known as {config.advertise_addr}, which cannot change here"
+            f"--advertise-addr {host}: --force-new-cluster cannot change this manager's advertised address, "
+            f"{config.advertise_addr}: omit --advertise-addr"
         )
     from manager import bootstrap
 
@@ -367,7 +368,10 @@ def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str,
     ports = replace(ports, join=port or advertise_port or ports.join)
     numbers = [ports.join, ports.api, ports.etcd_client, ports.etcd_peer]
     if len(set(numbers)) < len(numbers):
-        raise Invalid(f"the ports {', '.join(map(str, numbers))} of this manager must differ from each other")
+        raise Invalid(
+            f"the ports of this manager must differ from each other: {ports.join} (--listen-addr), "
+            f"{ports.api} (--api-port), {ports.etcd_client} (--etcd-client-port), {ports.etcd_peer} (--etcd-peer-port)"
+        )
     return ANY_ADDRESS if listen in ("", ANY_ADDRESS) else address_of(listen), ports
 
 

@@ -206,7 +206,9 @@ class Machine:
                 if (state := group / "freezer.state").exists():
                     state.write_text("THAWED")
             if time.monotonic() > deadline:
-                raise Unavailable(f"{self.name}: processes {pids} do not exit")
+                raise Unavailable(
+                    f"cannot stop machine {self.name}: processes {pids} still run after SIGKILL"
+                )
             time.sleep(0.01)
 
     def clear(self) -> None:
@@ -236,7 +238,7 @@ class Machine:
         program = [*self._interpreter, "-c", _START, str(self.state)]
         result = self.exec(*program)
         if result.returncode:
-            raise Fatal(f"{self.name}: {result.stderr.strip()}")
+            raise Fatal(f"cannot start the daemons of machine {self.name}: {result.stderr.strip()}")
 
 
 _START = """

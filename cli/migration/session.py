@@ -81,7 +81,10 @@ class Session:
                     inventory, current = await self._plan(client)
                     group = next((each for each in current if names(each) == names(approved)), ())
                     if not group or any(each.blockers for each in group):
-                        raise Conflict(f"{names(approved)} has changed in Docker: run the command again")
+                        raise Conflict(
+                            f"{names(approved)} has changed in Docker since you confirmed the plan, and was not "
+                            "migrated: run the command again"
+                        )
                 await self._migrate(client, inventory, group)
 
     async def back(self, client: Client, *, carry: bool) -> None:

@@ -332,7 +332,8 @@ def _provision(
             )
         except Unavailable as error:
             raise Unavailable(
-                f"{error}.\nThe server finishes or undoes its changes by itself: run this command again"
+                f"{error}.\nIf the installation has started, it continues on the server, and is undone if it fails. "
+                "You can run this command again now: it waits for that installation to end"
             ) from None
         if job.server.sudo:
             connection.log_in_again(address)  # the new group applies only to a new login

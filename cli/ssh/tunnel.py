@@ -117,7 +117,7 @@ class Tunnel:
             self._processes.append(process)
             greeting = _read_greeting(ours)
             if self._closed:
-                raise Unavailable("the connection was closed")
+                raise Unavailable(f"the SSH tunnel to {address} was closed while it was connecting")
             if greeting != relay.READY:
                 raise _relay_error(address, greeting, process)
         except BaseException:

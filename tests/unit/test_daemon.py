@@ -214,7 +214,7 @@ def test_force_new_cluster_is_for_managers_and_keeps_their_address(
     with pytest.raises(Conflict, match="is a worker"):
         initializing.init(options)
     nodeconfig.save(config(tmp_path, advertise_addr="192.0.2.1"))
-    with pytest.raises(Invalid, match="cannot change here"):
+    with pytest.raises(Invalid, match="cannot change this manager's advertised address"):
         initializing.init(replace(options, advertise_addr="192.0.2.2"))
     assert done == []
     assert not initializing.init(options).root_replaced
