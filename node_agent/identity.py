@@ -178,7 +178,9 @@ class Identity:
         config = self._config()
         response = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
         if response.role != role:
-            raise Unavailable(f"the managers issued a certificate for a {response.role}, not a {role}")
+            raise Unavailable(
+                f"the managers issued a certificate for the role {response.role}, but this node needs the role {role}"
+            )
         write_private(config.certs / "node.pem", response.cert.encode())
         self._certified_address = config.advertise_addr
         if self._node is not None:

@@ -327,7 +327,7 @@ def _line(connection: ssl.SSLSocket) -> bytes:
         if byte in (b"", b"\n"):
             return found
         found += byte
-    raise ValueError("the line is too long")
+    raise ValueError(f"the other node sent a header line of {_MAX_LINE} bytes or more")
 
 
 def _send_names(connection: ssl.SSLSocket, gone: Path | None) -> None:
@@ -346,7 +346,7 @@ def _receive_names(connection: ssl.SSLSocket, gone: Path) -> None:
         while left:
             data = connection.recv(min(left, _BLOCK))
             if not data:
-                raise ConnectionError("it ended early")
+                raise ConnectionError("the list of deleted files ended early")
             names.write(data)
             left -= len(data)
 

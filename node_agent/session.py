@@ -522,7 +522,11 @@ class Session:
             async for message in stub.duplex("Dispatcher.Answer", answers()):
                 await inputs.put(message)
         except PyswarmError as error:
-            log.info("demand %s ended: %s", demand.id, error)
+            log.info(
+                "the manager's request %s (logs, exec or a node command) was interrupted: %s",
+                demand.id,
+                error,
+            )
         finally:
             inputs.close()
 

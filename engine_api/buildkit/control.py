@@ -141,7 +141,7 @@ class Builder:
 
     async def _run_build(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> None:
         if frontend != request.FRONTEND:
-            raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a definition'}")
+            raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a raw LLB definition'}")
         steps = Steps(ref, self._backend.clock)
         build.statuses.put_nowait(steps.begin("[internal] load the build's files"))
         try:
@@ -176,7 +176,7 @@ def _build_id(context: Any) -> str:
     for key, value in context.invocation_metadata() or ():
         if key == _BUILD_ID:
             return str(value)
-    raise Invalid("the call has no build id")
+    raise Invalid(f"the BuildKit request has no build id: its gRPC metadata lacks {_BUILD_ID}")
 
 
 # ------------------------------------------------------------------------------------------- the server

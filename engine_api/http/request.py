@@ -203,7 +203,7 @@ def caller(request: web.Request) -> Peer | None:
     peer = identity(ssl.DER_cert_to_PEM_cert(certificate)) if certificate is not None else None
     if peer is None or peer.role not in PEOPLE:
         raise PermissionDenied(
-            "a context's client certificate is required: create one with `pyswarm context export`"
+            "a TLS client certificate from this cluster is required: create one with `pyswarm context export`"
         )
     if peer.role == "user":
         return Peer("user", peer.node_id, peer.cluster_id)

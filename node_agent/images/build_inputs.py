@@ -92,7 +92,8 @@ class BuildInputs:
         name = request.additional_contexts.get(wanted.name, wanted.name).removeprefix("docker-image://")
         if name.startswith("/") or "://" in name:
             raise Invalid(
-                f"FROM {wanted.name}: a build context can be a base only if it is a docker-image://"
+                f"FROM {wanted.name}: an additional build context can be used as a base image only if it names an "
+                "image: set it to docker-image://IMAGE"
             )
         image, architecture = store.find(name), (wanted.platform or node_platform()).split("/")[1]
         if image is not None and (image_id(name) or made_here(image, parse(name))):

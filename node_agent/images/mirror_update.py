@@ -150,4 +150,6 @@ def _check_tree(listing: Listing) -> None:
         if path.rpartition("/")[0] not in directories:
             raise Invalid(f"the client's listing of the build context lacks the parent directory of {path!r}")
         if entry.kind == "hardlink" and listing.get(entry.link) != entry._replace(kind="file", link=""):
-            raise Invalid(f"the listing of the build context has the link {path!r}, but not its file")
+            raise Invalid(
+                f"the listing of the build context has the hard link {path!r}, but not its target file"
+            )

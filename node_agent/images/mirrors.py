@@ -71,7 +71,9 @@ class Mirrors:
         until they finish.
         """
         if not _NAME.fullmatch(name):
-            raise Invalid(f"mirror: {name!r} is not 32 hexadecimal digits")
+            raise Invalid(
+                f"mirror: invalid id {name!r} for the node's copy of the build context: use 32 hexadecimal digits"
+            )
         self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         async with self._using(name) as mirror:
             async with mirror.changing:

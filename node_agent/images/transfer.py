@@ -120,7 +120,9 @@ class Download:
             name = name.partition("@")[0]
             offset = self._sizes[name] if name in started else int(found[1] or 0)
             if offset > self._sizes.get(name, 0):
-                raise Invalid(f"the image transfer resumes {name} after bytes that have not arrived")
+                raise Invalid(
+                    f"the image transfer resumes {name} at byte {offset}, but some earlier bytes have not arrived"
+                )
             started.add(name)
             await asyncio.to_thread(_write, self._target / name, offset, data)
             self._sizes[name] = offset + len(data)

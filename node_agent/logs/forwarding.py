@@ -125,7 +125,11 @@ def origin(task: Task, node: Node) -> Origin:
     try:
         tag = log_tags.render(options.get("tag", ""), task, hostname)
     except Invalid as error:
-        log.warning("task %s: logging.options.tag fails, so the default tag is used: %s", task.name, error)
+        log.warning(
+            "task %s: cannot render the template logging.options.tag, so the default tag is used: %s",
+            task.name,
+            error,
+        )
         tag = log_tags.render(log_tags.DEFAULT, task, hostname)
     variables = {name: value for name, _, value in (entry.partition("=") for entry in container.env)}
     return Origin(

@@ -131,7 +131,9 @@ class Driver:
             for command in commands(old, new):
                 self._haproxy.run(command)
         except (Unavailable, OSError) as error:
-            _log.info("reloading the proxy, which could not be changed while it runs: %s", error)
+            _log.info(
+                "reloading the proxy, because updating it through HAProxy's runtime API failed: %s", error
+            )
             return False
         self._layout = new
         return True

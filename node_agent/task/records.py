@@ -95,7 +95,9 @@ class Records:
             self._failed_writes.pop(path, None)
         except OSError as error:
             self._failed_writes[path] = data
-            _log.warning("cannot write %s, so it would be lost if the agent restarts: %s", path, error)
+            _log.warning(
+                "cannot write %s, will retry; the change is lost if the agent restarts first: %s", path, error
+            )
 
     def catch_up(self) -> None:
         """Retry the writes that failed earlier."""

@@ -182,7 +182,7 @@ class Supervisor:
                 if lacking(error):
                     await self._handle_resource_error(step, error)
                     continue
-                _log.exception("task %s: %s failed", self.id, step.value)
+                _log.exception("task %s: step %s failed unexpectedly", self.id, step.value)
                 self._fail(reason(Code.AGENT_ERROR, step=step.value, detail=repr(error)))
         await self._clean()
 

@@ -113,7 +113,9 @@ class DockerVolumes:
                 try:
                     mounts.exchange(spare, volume)
                 except OSError as error:
-                    raise Invalid(f"cannot exchange {spare} and {volume}: {error.strerror}") from None
+                    raise Invalid(
+                        f"cannot swap the volume directories {spare} and {volume}: {error.strerror}"
+                    ) from None
             await flush(volume)
         return {}
 
@@ -150,7 +152,10 @@ async def _create_spare(socket: str, name: str, spare: str) -> Path:
         socket, "POST", "/volumes/create", {"Name": spare, "Labels": {KEPT_OF: name}}
     )
     if (created.get("Labels") or {}).get(KEPT_OF) != name:
-        raise Conflict(f"Docker already has a volume {spare}, which was not made for {name}")
+        raise Conflict(
+            f"Docker already has a volume {spare}, and pyswarm needs that name for its copy of volume {name}: "
+            f"save the data of {spare} elsewhere, then remove that volume"
+        )
     await _require_unused(socket, spare)
     return await _directory(socket, spare)
 

@@ -110,7 +110,7 @@ class VolumeFreezer:
                     raise
                 raise Invalid(
                     f"the snapshot would freeze the services for more than {MAX_PAUSE:.0f} s: keep the node's volumes "
-                    "on XFS or btrfs, where large files are cloned"
+                    "on XFS or btrfs, where large files are cloned instead of copied"
                 ) from None
             report(time.monotonic() - started_at)
 

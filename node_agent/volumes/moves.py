@@ -160,7 +160,7 @@ class VolumeMoves:
         elif (name, number) in self._snapshots:
             preparing = nullcontext(self._snapshots[name, number])
         else:
-            raise Unavailable(f"the snapshot of volume {name} was released before it was sent")
+            raise Unavailable(f"cannot send the snapshot of volume {name}: this node no longer has it")
         connection = None
         if to is not None and self.direct is not None:
             connection = await self.direct.connect(to, name, number)

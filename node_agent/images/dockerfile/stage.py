@@ -91,7 +91,8 @@ class Stage:
         )
         if "\n" in word:
             raise Invalid(
-                "outside of RUN, a variable with several lines can only be used whole: modify it in a RUN step"
+                "outside of RUN, a variable whose value has several lines can only be substituted unchanged: "
+                "modify the value in a RUN step"
             )
         return f"{word}${{PYSWARM_{short_digest(value)}}}"
 

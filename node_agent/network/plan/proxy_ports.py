@@ -28,7 +28,9 @@ def assign(known: Mapping[Endpoint, int], wanted: Collection[Endpoint]) -> dict[
     recently assigned one, so that a port is not reused while the kernel may still track its old connections.
     """
     if len(wanted) > _COUNT:
-        raise Unavailable(f"the proxy can reach {_COUNT} task ports, and the domains have {len(wanted)}")
+        raise Unavailable(
+            f"the domains route to {len(wanted)} task ports, but the HTTP proxy supports at most {_COUNT}"
+        )
     ports = {endpoint: port for endpoint, port in known.items() if endpoint in wanted}
     used, last = set(ports.values()), next(reversed(list(known.values())), _FIRST - 1)
     candidates = (_FIRST + (last - _FIRST + step) % _COUNT for step in range(1, _COUNT + 1))
