@@ -461,7 +461,8 @@ class _Converter:
         ports: list[PortConfig] = []
         if service.ports and service.network_mode.startswith(JOINING):
             self._report.error(
-                f'the service shares the network of "{service.network_mode}": publish its ports there',
+                f'the service shares the network of "{service.network_mode}", so it cannot publish ports: '
+                "publish them on that service or container",
                 *self._at(name, "ports"),
             )
             return ()

@@ -66,7 +66,9 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
         ]
     if first == last:
         return [{**common, "target": first, "published": published}]
-    raise ShortSyntaxError(f"the ranges {published} and {target} differ in length")
+    raise ShortSyntaxError(
+        f"the published ports {published} and the container ports {target} differ in length: use ranges of equal size"
+    )
 
 
 def _host_ip(text: str) -> str:
@@ -245,7 +247,9 @@ class _Words:
             self._quote = "" if quote else "`"
         elif char == "(" and quote in ("", ")"):
             if quote or not self._word.endswith("$"):
-                raise ShortSyntaxError(f'"{shown(self._text)}" has a parenthesis outside quotes')
+                raise ShortSyntaxError(
+                    f'"{shown(self._text)}" has a parenthesis outside quotes: quote it, or escape it with a backslash'
+                )
             self._quote = ")"
         elif char == ")" and quote in ("", ")"):
             self._quote = "" if quote else ")"

@@ -66,7 +66,8 @@ class EngineSockets:
         try:
             self._listening[kind] = socket.create_server((host, int(port)), backlog=BACKLOG)
         except OSError as error:
-            log.error("cannot listen on %s (%s): %s", address, kind, error)
+            purpose = "metrics" if kind == "metrics" else "remote Docker clients"
+            log.error("cannot listen on %s for %s: %s", address, purpose, error)
 
     async def stop(self) -> None:
         await self._serving.end()

@@ -128,7 +128,7 @@ async def published(settings: AcmeSettings, host: str, values: Sequence[str]) ->
             try:
                 await _run(settings.dns_command, "cleanup", name, value)
             except AttemptFailed as failure:
-                log.warning("the TXT record %s was not removed: %s", name, failure)
+                log.warning("could not remove the ACME challenge's TXT record %s: %s", name, failure)
 
     try:
         for value in values:

@@ -88,7 +88,7 @@ class CertificateWorker:
         try:
             await (self._attempt(record) if record.order is not None else self._fetch_renewal_time(record))
         except (Unavailable, Conflict) as error:
-            log.warning("the certificate of %s was not stored: %s", record.id, error)
+            log.warning("could not store the certificate state of domain %s: %s", record.id, error)
             await asyncio.sleep(STORE_RETRY_DELAY)
 
     async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
@@ -115,12 +115,17 @@ class CertificateWorker:
             log.exception("ordering a certificate for %s failed unexpectedly", record.id)
             failure = AttemptFailed(reason(Code.ERROR, detail=challenges.one_line(repr(error))))
         else:
-            log.info("%s has a certificate from %s until %s", record.id, new.issuer, utc(new.not_after))
+            log.info(
+                "obtained a certificate for %s, issued by %s and valid until %s",
+                record.id,
+                new.issuer,
+                utc(new.not_after),
+            )
             await self.update(
                 record, lambda stored, now: schedule.issued(stored, new, self.seal(new.key), now)
             )
             return
-        log.warning("no certificate for %s: %s", record.id, failure)
+        log.warning("could not obtain a certificate for %s: %s", record.id, failure)
         await self.update(record, lambda stored, now: schedule.failed(stored, failure, now))
 
     async def _from_cluster_ca(self, record: Certificate) -> Issued:
@@ -184,7 +189,7 @@ class CertificateWorker:
                 async with self._renewal_info, self._client(record, settings) as client:
                     suggested = await asyncio.to_thread(client.renewal_time, record.chain)
             except Exception as error:  # the information is optional
-                log.info("no renewal information for %s: %s", record.id, error)
+                log.info("could not ask the CA when to renew the certificate of %s: %s", record.id, error)
         await self.update(record, lambda stored, now: schedule.with_suggested_renewal(stored, suggested, now))
 
     @asynccontextmanager

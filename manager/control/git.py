@@ -114,7 +114,8 @@ class GitService:
                 tx.put(replace(source, requested=True, trouble=""))
             elif not source.settings.follow:
                 raise Invalid(
-                    f"stack {request.stack} does not follow its repository: deploy it with --follow"
+                    f"stack {request.stack} does not follow its repository (new commits are not deployed "
+                    "automatically): deploy it with --follow"
                 )
             elif request.action == "pause":
                 tx.put(replace(sources.idle(source), paused=True))

@@ -81,7 +81,9 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         return volume
     group = move_group(tx.view, volume)
     if restored := [each.spec.name for each in group if each.move is not None and each.move.snapshot]:
-        raise Conflict(f"volume {restored[0]} is being restored: move it when that is done")
+        raise Conflict(
+            f"volume {name} cannot move while volume {restored[0]} is being restored: wait for the restore to finish"
+        )
     if reason := stranded_service(tx.view, group, to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
     for each in group:

@@ -188,7 +188,9 @@ class LogBroker:
         first = await anext(messages, None)
         conversation = self._conversations.get(first.demand_id) if first is not None else None
         if conversation is None or conversation.node_id != node_id or conversation.answered.is_set():
-            raise NotFound("unknown stream request: the requester has disconnected")
+            raise NotFound(
+                "the agent answered a request that is no longer open: the requester has disconnected"
+            )
         conversation.answered.set()
         async with run_concurrently(self._pump(conversation, messages)) as (pump,):
             async for message in conversation.inputs():

@@ -155,7 +155,9 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
     tasks = [*own, *preflight_successors(view, own), *_incoming_tasks(view, node_id)]
     requesting_tasks = [task for task in tasks if reference in (*images_of(task), _next_image(view, task))]
     if not requesting_tasks:
-        raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
+        raise PermissionDenied(
+            f"refused to copy an image to node {node_id}: none of its tasks needs the image {reference}"
+        )
     users: set[str] = set()
     ran_before: set[str] = set()
     for service_id in dict.fromkeys(task.service_id for task in requesting_tasks if task.service_id):

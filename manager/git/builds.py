@@ -31,7 +31,9 @@ def confined(view: View, command: NodeCommand) -> NodeCommand:
         return command
     request = read(BuildImage, command.args)
     if request.mirror:  # the client then sends an archive
-        raise Invalid("a sandboxed build takes its context as an archive")
+        raise Invalid(
+            "a build from a git repository runs in a sandbox, and needs its build context sent as an archive"
+        )
     for tag in request.tags:
         _refuse_privileged_image(view, stack, tag)
     sandbox = {"owner": f"git{hashlib.sha256(stack.encode()).hexdigest()[:24]}", "local_bases": True}

@@ -158,7 +158,9 @@ class GitFollower:
         def write(tx: Transaction) -> GitSource:
             stored = tx.view.get(GitSource, source.id)
             if stored is None or _connection(stored) != _connection(source):
-                raise Conflict(f"the repository of stack {source.id} was changed meanwhile")
+                raise Conflict(
+                    f"the git settings of stack {source.id} were changed or removed meanwhile by another request"
+                )
             if (changed := change(stored, tx)) != stored:
                 tx.put(changed)
             return changed
@@ -271,7 +273,12 @@ def _with_result(
     if source.attempt != attempt:
         return source
     failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."
-    log.warning("commit %s of stack %s is broken: %s", source.preparing[:7], source.id, failure)
+    log.warning(
+        "commit %s of stack %s failed to deploy and is marked as broken: %s",
+        source.preparing[:7],
+        source.id,
+        failure,
+    )
     entry = BrokenCommit(commit=source.preparing, subject=deploys.one_line(subject), error=failure, at=tx.now)
     earlier = (each for each in source.broken if each.commit != entry.commit)
     broken = replace(

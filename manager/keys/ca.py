@@ -147,8 +147,8 @@ class Authority:
             return pki.cross_sign(new.cert, self.root(cluster), now).decode()
         if not new.key:
             raise Invalid(
-                "one external CA cannot be replaced directly by another: first rotate to a root whose key "
-                "the cluster has"
+                "one external CA cannot be replaced directly by another: first rotate to a root CA whose private "
+                "key is stored in the cluster, then to the new external CA"
             )
         csr = pki.root_request(new).decode()
         return self._external.cross_sign(cluster.spec.external_cas, ca.cert, csr, now).decode()

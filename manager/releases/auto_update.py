@@ -190,7 +190,10 @@ class ImageUpdater:
                 and not 0 < self._failures[id] <= SILENT_RETRIES
             ):
                 log.warning(
-                    "checking a service of stack %s for a new image: %s", stack, error or "it works again"
+                    "checking service %s of stack %s for a new image %s",
+                    id,
+                    stack,
+                    f"failed: {error}" if error else "works again",
                 )
                 await self.controller.submit(partial(_record_error, id, error[:1000]))
 

@@ -156,7 +156,9 @@ def unpack(data: bytes) -> Backup:
     parts = list(_parts(rest))
     objects = [_object(*parts[i : i + 3]) for i in range(0, len(parts), 3)]
     if len(objects) != header["objects"]:
-        raise Invalid("the backup is incomplete")
+        raise Invalid(
+            f"the backup is incomplete: it has {len(objects)} objects, but its header lists {header['objects']}"
+        )
     try:
         refuse_newer(objects)
     except Fatal as error:

@@ -19,6 +19,7 @@ def refuse_newer(objects: Iterable[Object]) -> None:
     for obj in objects:
         if isinstance(obj, Cluster) and obj.schema_version > SCHEMA_VERSION:
             raise Fatal(
-                f"the cluster's state has schema {obj.schema_version}, and pyswarm {__version__} knows "
-                f"schemas up to {SCHEMA_VERSION}: install the version that the other managers run"
+                f"the cluster's state has schema {obj.schema_version}, written by a newer pyswarm, and this version "
+                f"({__version__}) reads only schemas up to {SCHEMA_VERSION}: "
+                "install the version that the other managers run"
             )

@@ -65,7 +65,9 @@ class BackupScheduler(ScheduledWork):
                 )
         except PyswarmError as error:
             failure = reason(Code.BACKUP_FAILED, detail=await self._describe(error))
-            log.warning("cannot back up %s: %s", ", ".join(v.spec.name for v in volumes), failure.text)
+            log.warning(
+                "cannot back up volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
+            )
 
         def change(now: Volume) -> Volume:
             return replace(

@@ -66,7 +66,9 @@ class VolumeReplicator(ScheduledWork):
                 backoff = min(BACKOFF_FACTOR * (self._clock.monotonic() - started_at), MAX_BACKOFF)
                 self._not_before[key] = self._clock.now() + max(min(map(retry_delay, volumes)), backoff)
                 failure = reason(Code.COPY_FAILED, detail=await self._describe(error))
-                log.warning("cannot replicate %s: %s", ", ".join(v.spec.name for v in volumes), failure.text)
+                log.warning(
+                    "cannot replicate volume(s) %s: %s", ", ".join(v.spec.name for v in volumes), failure.text
+                )
                 await self._record(volumes, partial(with_copy_failure, new=failure, now=self._clock.now()))
             else:
                 await self._record(

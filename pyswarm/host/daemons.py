@@ -127,7 +127,7 @@ def stop(config: NodeConfig) -> None:
                     os.kill(pid, signal.SIGKILL)
             if deadline.expired() and supervisor.holder(lock):
                 raise Unavailable(
-                    f"the {name} (process {pid}) does not stop: see its log: {log_location(config, name)}"
+                    f"the {name} (process {pid}) did not stop in time: see its log: {log_location(config, name)}"
                 )
 
 
@@ -151,7 +151,7 @@ def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
     if config.role == "manager":
         return
     if not wait_for(lambda: not supervisor.holder(config.run / "manager.lock"), STOP_TIMEOUT):
-        raise Unavailable(f"the manager does not stop: see {log_location(config, 'manager')}")
+        raise Unavailable(f"the manager did not stop in time: see its log: {log_location(config, 'manager')}")
     for path in (config.state / "etcd", config.state / "manager", config.run / "manager", config.socket):
         delete(path)
 

@@ -93,8 +93,8 @@ async def restart_after_thread_exhaustion() -> None:
         except RuntimeError:
             if not refused:
                 log.warning(
-                    "the machine has run out of processes: this daemon cannot start threads, and restarts "
-                    "once it can again"
+                    "the machine has run out of processes: this daemon cannot start threads, and will restart "
+                    "itself when processes can be started again"
                 )
             refused = True
         else:

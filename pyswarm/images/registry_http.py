@@ -282,7 +282,7 @@ class RegistryHost:
         if self._credentials and not self._unverified and not realm.startswith("https://"):
             raise Unavailable(
                 f"registry {self.host} wants its login sent to {realm}, unencrypted: the credentials were "
-                "not sent. To allow it, run `pyswarm node update --insecure-registry-add`"
+                "not sent. To allow it, run `pyswarm node update --insecure-registry-add HOST NODE`"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
         _, body = self._open(self._token_request(realm, query))

@@ -543,7 +543,8 @@ def verify(certificate: bytes, trust: bytes | str, now: float) -> Identity:
     at = _time(now)
     if not leaf.not_valid_before_utc <= at <= leaf.not_valid_after_utc:
         raise PermissionDenied(
-            f"the certificate is valid from {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} to "
+            "the certificate has expired or is not valid yet: "
+            f"it is valid from {leaf.not_valid_before_utc:%Y-%m-%d %H:%M} to "
             f"{leaf.not_valid_after_utc:%Y-%m-%d %H:%M} UTC, and now it is {at:%Y-%m-%d %H:%M}"
         )
     trusted = [*roots, *(i for i in intermediates if any(_signed_by(i, root) for root in roots))]

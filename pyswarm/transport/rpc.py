@@ -314,7 +314,7 @@ def _decoder(cls: type[T]) -> Callable[[bytes], T]:
         try:
             return wire.from_bytes(cls, data)
         except DecodeError as error:
-            raise Invalid(f"a malformed {cls.__name__}: {error}") from None
+            raise Invalid(f"received a malformed {cls.__name__} message: {error}") from None
 
     return decode
 

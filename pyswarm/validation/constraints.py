@@ -82,7 +82,10 @@ def parse(text: str) -> Constraint:
     if not value:
         raise Invalid(f"constraint {text!r} has no value: write {key}{match['operator']}VALUE")
     if not _VALUE.match(value):
-        raise Invalid(f"constraint {text!r}: the value {value!r} has characters that no node can match")
+        raise Invalid(
+            f"constraint {text!r}: the value {value!r} has characters that are not allowed: "
+            r"use letters, digits, spaces and : - _ . * ( ) ? + [ ] \ ^ $ | /"
+        )
     if key == "node.ip":
         _check_ip(value, text)
     return Constraint(key, match["operator"], value)

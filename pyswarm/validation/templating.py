@@ -183,7 +183,9 @@ def _look_up(
     def content(target: str) -> str:
         found = items.get(by_target.get(target, ""))
         if found is None:
-            raise Invalid(f"this task has no {kind} {target!r}")
+            raise Invalid(
+                f"the template uses the {kind} {target!r}, but this task has no {kind} with that target name"
+            )
         return found.spec.data.decode()
 
     return content

@@ -75,7 +75,7 @@ class Guard:
         try:
             access.need(REQUIRED_ROLES.get(method.name, "admin"), f"call the API method {method.name}")
         except PermissionDenied as error:
-            log.warning("refused: %s", error)
+            log.warning("refused an API request: %s", error)
             raise
         return access
 
