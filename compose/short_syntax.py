@@ -232,8 +232,10 @@ class _Words:
                 return self._words, char
             else:
                 self._char(char)
-        if escaped or self._quote:
+        if self._quote:
             raise ShortSyntaxError(f'"{shown(self._text)}" has a quote that is not closed')
+        if escaped:
+            raise ShortSyntaxError(f'"{shown(self._text)}" ends with a backslash: remove it, or double it')
         self._end_word()
         return self._words, ""
 

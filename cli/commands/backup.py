@@ -141,7 +141,7 @@ async def _sealer(config: NodeConfig) -> Sealer:
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 @PASSPHRASE
 @click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
-@click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]), 0.0.0.0:2377.")
+@click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]; default 0.0.0.0:2377).")
 @click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
 @click.option("--api-port", type=click.IntRange(1, 65535), default=2378, show_default=True)
 @click.option("--etcd-client-port", type=click.IntRange(1, 65535), default=2379, show_default=True)

@@ -149,6 +149,9 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
     return select_services(specs, closure(project, names) if deps else names)
 
 
+_UNSUPPORTED = "Not supported, because pyswarm builds with buildah."
+
+
 @click.command(cls=ComposeCommand)
 @click.option("--build-arg", "build_args", multiple=True, help="Set build-time variables for services.")
 @click.option("--no-cache", is_flag=True, help="Do not use cache when building the image.")
@@ -157,12 +160,12 @@ def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress the build output.")
 @click.option("--ssh", multiple=True, help="SSH agent socket or keys to use.")
 @click.option("--with-dependencies", is_flag=True, help="Also build dependencies (transitively).")
-@click.option("-m", "--memory", default="", help="Not supported.")
-@click.option("--builder", default="", help="Not supported.")
-@click.option("--check", is_flag=True, help="Not supported.")
-@click.option("--print", "print_bake", is_flag=True, help="Not supported.")
-@click.option("--provenance", default="", help="Not supported.")
-@click.option("--sbom", default="", help="Not supported.")
+@click.option("-m", "--memory", default="", help=_UNSUPPORTED)
+@click.option("--builder", default="", help=_UNSUPPORTED)
+@click.option("--check", is_flag=True, help=_UNSUPPORTED)
+@click.option("--print", "print_bake", is_flag=True, help=_UNSUPPORTED)
+@click.option("--provenance", default="", help=_UNSUPPORTED)
+@click.option("--sbom", default="", help=_UNSUPPORTED)
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True)
 async def build(

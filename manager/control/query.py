@@ -348,8 +348,8 @@ def check_filters(kind: Kind, filters: Sequence[Filter]) -> None:
     """Raise Invalid for a filter key that the kind does not support."""
     for item in filters:
         if not has_filter(kind, item.key):
-            known = ", ".join(_FILTERS[kind]) or "there are none"
-            raise Invalid(f"invalid filter {item.key!r} for {kind}s: one of {known}")
+            known = f"one of {', '.join(_FILTERS[kind])}" if _FILTERS[kind] else "they cannot be filtered"
+            raise Invalid(f"invalid filter {item.key!r} for {kind}s: {known}")
 
 
 def select(view: View, kind: Kind, filters: Sequence[Filter]) -> list[Object]:

@@ -32,7 +32,7 @@ window large enough for any response."""
 
 
 class NotUnderstood(Exception):
-    """The server used a part of HTTP/2 that this client does not implement."""
+    """The connection needs TLS, or a part of HTTP/2 that this client does not implement."""
 
 
 class LocalStub:

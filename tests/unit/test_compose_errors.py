@@ -432,6 +432,10 @@ def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
             "indentation",
         ),
         (
+            "services:\n  a:\n    image: x\n    command: echo a\\\n",
+            '4:14: services.a.command: "echo a\\" ends with a backslash: remove it, or double it',
+        ),
+        (
             "services:\n  a:\n    image: @x\n",
             '3:12: invalid YAML: a value that begins with @ must be quoted: "@..."',
         ),
