@@ -583,11 +583,12 @@ def _free_capacity(context: ServiceContext, slots: Sequence[Slot]) -> bool:
 
 
 def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
-    """Return the slot's replacement task if no node has room for it. Returns None if a task of the current spec has
-    already failed in this slot."""
+    """Return the slot's replacement task if no node has room for it. Returns None if an earlier attempt to replace
+    the slot's running task with the current spec has already failed."""
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
-            ended = (t for t in slot.tasks if context.clean(t) and t.status.state in SELF_ENDED)
+            attempts = slot.tasks[slot.tasks.index(slot.live[0]) :]
+            ended = (t for t in attempts if context.clean(t) and t.status.state in SELF_ENDED)
             failed = not all(map(preflight.failed, ended))
             return None if task.rollout == "failed" and failed else task
     return None

@@ -42,6 +42,7 @@ REGRESSION_SEEDS = {
     5004721: "a service is scaled during a start-first update that has to stop first because of its volume",
     5006085: "a user assigns a moving volume to a drained node, so that its next move begins at once",
     5006596: "a cron job that is a dependency completes, and its next run begins in the same commit",
+    6008717: "an update returns to an image whose task crashed long ago, and its successor misses the deadline",
 }
 
 
