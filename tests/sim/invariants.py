@@ -477,6 +477,7 @@ def _check_updates(
             if schedulable(after, t.node_id)
             and schedulable(before, t.node_id)
             and node_matches(service.spec.task.placement.constraints, after.nodes[t.node_id])
+            and not _node_stopped_matching(previous, t.node_id, before, after)
             and not (set(_own_volumes(t, after).values()) - {t.node_id, ""})
             and not (moving & set(_own_volumes(t, after)))
             and not any(
@@ -512,6 +513,15 @@ def _check_updates(
             raise Violated(
                 f"start-first stopped a task with no successor running: {[show(t) for t in unreplaced]}"
             )
+
+
+def _node_stopped_matching(service: Service, node_id: str, before: World, after: World) -> bool:
+    """Whether this commit changed the node so that it violates the service's constraints. That evicts the node's tasks,
+    even if the update then fails and its rollback removes those constraints in the same commit."""
+    constraints = service.spec.task.placement.constraints
+    return node_matches(constraints, before.nodes[node_id]) and not node_matches(
+        constraints, after.nodes[node_id]
+    )
 
 
 def _check_successor_is_prepared(old: Task, siblings: list[Task]) -> None:

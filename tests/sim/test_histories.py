@@ -43,6 +43,7 @@ REGRESSION_SEEDS = {
     5006085: "a user assigns a moving volume to a drained node, so that its next move begins at once",
     5006596: "a cron job that is a dependency completes, and its next run begins in the same commit",
     6008717: "an update returns to an image whose task crashed long ago, and its successor misses the deadline",
+    6009466: "a node loses the label that an update requires, and the update is rolled back in the same commit",
 }
 
 
