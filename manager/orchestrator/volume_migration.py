@@ -6,7 +6,8 @@ group. Until that transaction, the old node has the authoritative data; after it
 through these phases:
 
     copying    the data is copied while the services run; done by `manager.volumes.mover`
-    copied     nearly all data has arrived; once the whole group is in this phase, the services are told to stop
+    copied     nearly all data has arrived; once the whole group is in this phase and the target node is ready, the
+               services are told to stop
     stopping   waits until no container uses any of the volumes
     finishing  the remaining changes are copied and both copies are compared; done by `manager.volumes.mover`
     finished   once the whole group is in this phase, the home node changes and the services start there
@@ -182,7 +183,8 @@ def _retry_is_pointless(view: View, volume: Volume) -> bool:
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
     phases = {volume.move.phase for volume in volumes if volume.move is not None}
-    if phases == {"copied"}:
+    target_ready = all(view.is_ready(volume.move.to) for volume in volumes if volume.move is not None)
+    if phases == {"copied"} and target_ready:
         _enter_phase(plan, volumes, "stopping")
     elif phases == {"stopping"} and not any(_in_use(view, v) for v in volumes):
         _enter_phase(plan, volumes, "finishing")
