@@ -219,17 +219,19 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
         if context.canary is not None and not context.exclusive_volume
         else None
     )
+    old = next(([t] for t in reversed(tasks) if running(t)), list[Task]())
+    released = [t for t in clean if holds_resources(t) and t.desired_state > TaskState.READY]
     if stable is not None and not context.clean(stable):
         keep = [stable, *clean]
     elif best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
-    elif context.exclusive_volume and any(
-        holds_resources(t) and t.desired_state > TaskState.READY for t in clean
-    ):
-        keep = clean  # the service was scaled to one during a start-first update
+    elif context.exclusive_volume and released:
+        # The service was scaled to one during a start-first update, so only one task may use its volume. A new task
+        # that is not prepared yet gives way, and the update replaces the old task again, in stop-first order.
+        prepared = any(t.status.state >= TaskState.READY for t in released)
+        keep = clean if prepared or not old else old
     else:
-        old = next((t for t in reversed(tasks) if running(t)), None)
-        keep = [*clean, *([old] if old is not None else [])] or tasks[-1:]
+        keep = [*clean, *old] or tasks[-1:]
     for task in tasks:
         if task not in keep:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)
