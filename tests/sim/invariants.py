@@ -167,14 +167,15 @@ def check_step(
 
 
 def _check_home_during_move(old: Volume, new: Volume) -> None:
-    """A moving volume keeps its home node. A user who assigns it to another node ends the move; if that node is
-    drained, the next move begins in the same commit."""
+    """A moving volume keeps its home node. A move ends when it completes, or when a user assigns the volume to
+    another node. If the new home is drained, the next move begins in the same commit."""
     if old.move is None or new.move is None or old.node_id == new.node_id:
         return
     assigned = old.spec.labels.get(MOVED_LABEL) != new.spec.labels.get(MOVED_LABEL)
+    completed = old.move.phase in ("finishing", "finished") and new.node_id == old.move.to
     next_move = new.move.since > old.move.since and new.move.phase == "copying" and not new.move.known
     require(
-        assigned and requested_node(new) == new.node_id and next_move,
+        next_move and (completed or (assigned and requested_node(new) == new.node_id)),
         f"volume {new.spec.name} changed its home while it moves",
     )
 

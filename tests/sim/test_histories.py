@@ -46,6 +46,7 @@ REGRESSION_SEEDS = {
     6009466: "a node loses the label that an update requires, and the update is rolled back in the same commit",
     6015403: "a volume's first copy completes while the managers consider its target node down",
     6017425: "a service with a volume is scaled to one while a start-first successor is still being prepared",
+    6019772: "a volume arrives on a node that was drained meanwhile, so that its next move begins at once",
 }
 
 
