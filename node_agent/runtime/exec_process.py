@@ -7,7 +7,7 @@ from typing import Any
 
 from node_agent.interfaces import ExecRequest
 from node_agent.runtime import users
-from node_agent.runtime.oci_spec.process import capability_sets
+from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS, capability_sets
 from pyswarm.errors import Invalid
 from pyswarm.validation import capabilities
 
@@ -35,8 +35,11 @@ def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> J
         names = [name for name in capabilities.ALL if name in held]
         process.pop("apparmorProfile", None)
     process["capabilities"] = capability_sets(names)
-    if request.tty and request.rows and request.cols:
-        process["consoleSize"] = {"height": request.rows, "width": request.cols}
+    if request.tty:
+        process["consoleSize"] = {
+            "height": request.rows or DEFAULT_ROWS,
+            "width": request.cols or DEFAULT_COLS,
+        }
     return process
 
 

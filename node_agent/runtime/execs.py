@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.interfaces import ExecEvent, ExecInput
+from node_agent.runtime.oci_spec.process import DEFAULT_COLS, DEFAULT_ROWS
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import first_result, run_concurrently
@@ -102,7 +103,7 @@ class Exec:
         try:
             # The terminal inside the container does line editing and echo; this one only passes bytes through.
             tty.setraw(inner)
-            _resize(outer, rows or 24, cols or 80)
+            _resize(outer, rows or DEFAULT_ROWS, cols or DEFAULT_COLS)
             self._input = os.dup(outer)
             os.set_blocking(self._input, False)
             self._listen(outer, "stdout")

@@ -16,6 +16,9 @@ from pyswarm.validation.validate import ULIMITS
 DEFAULT_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 INFINITY = (1 << 64) - 1
 
+DEFAULT_ROWS, DEFAULT_COLS = 24, 80
+"""The size of a terminal for which the client gives none."""
+
 
 def process_part(context: Context, caps: tuple[str, ...]) -> Json:
     launch, spec = context.launch, context.spec
@@ -32,7 +35,7 @@ def process_part(context: Context, caps: tuple[str, ...]) -> Json:
     }
     if spec.tty:
         has_size = len(spec.console_size) == 2 and all(0 < each < 1 << 16 for each in spec.console_size)
-        rows, cols = spec.console_size if has_size else (24, 80)
+        rows, cols = spec.console_size if has_size else (DEFAULT_ROWS, DEFAULT_COLS)
         process["consoleSize"] = {"height": rows, "width": cols}
     limits = _rlimits(context)
     if limits:
