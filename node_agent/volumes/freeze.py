@@ -138,6 +138,7 @@ class VolumeFreezer:
                 await self._worker.freeze(task, True)
             except (Conflict, NotFound):  # a user has paused it, or it is not running
                 frozen.remove(task)
+                mark.write_text(json.dumps(frozen))
             return task in frozen
 
         writers: list[str] = []
@@ -148,12 +149,13 @@ class VolumeFreezer:
 
         self._worker.run_watchers.add(note_run)
         try:
-            for task in tasks:
+            # Freezing waits for another snapshot of the same container, so a fixed order prevents deadlocks.
+            for task in sorted(tasks):
                 await freeze(task)
             yield
             # These were still starting when the freeze began, and could not be paused.
             late = {task for name in names for task in self._tasks(name)} - set(frozen)
-            writers += [task for task in late if await freeze(task)]
+            writers += [task for task in sorted(late) if await freeze(task)]
             if writers:
                 raise Conflict(
                     "a container started, stopped or resumed during the snapshot, and may have written to the volume"

@@ -189,6 +189,15 @@ async def test_every_container_that_uses_the_volume_is_frozen(tmp_path: Path) ->
     assert not list((tmp_path / "still").iterdir())
 
 
+async def test_containers_are_frozen_in_one_order(tmp_path: Path) -> None:
+    """Otherwise two overlapping snapshots could each wait for a container that the other has frozen."""
+    users, worker = ["b", "a"], Worker()
+    with pytest.raises(Conflict, match="during the snapshot"):
+        async with VolumeFreezer(tmp_path, lambda name: users, worker).hold({"data": FreezeHooks()}):
+            users += "hgfedc"
+    assert worker.calls[:8] == [f"freeze {task}" for task in "abcdefgh"]
+
+
 async def test_a_container_that_cannot_resume_keeps_no_other_frozen(tmp_path: Path) -> None:
     class Failing(Worker):
         async def freeze(self, task_id: str, frozen: bool) -> None:
