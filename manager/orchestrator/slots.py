@@ -219,7 +219,7 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
         if context.canary is not None and not context.exclusive_volume
         else None
     )
-    old = next(([t] for t in reversed(tasks) if running(t)), list[Task]())
+    newest_running = [t for t in tasks if running(t)][-1:]
     released = [t for t in clean if holds_resources(t) and t.desired_state > TaskState.READY]
     if stable is not None and not context.clean(stable):
         keep = [stable, *clean]
@@ -229,9 +229,9 @@ def _stop_surplus(context: ServiceContext, slot: Slot) -> None:
         # The service was scaled to one during a start-first update, so only one task may use its volume. A new task
         # that is not prepared yet gives way, and the update replaces the old task again, in stop-first order.
         prepared = any(t.status.state >= TaskState.READY for t in released)
-        keep = clean if prepared or not old else old
+        keep = newest_running if newest_running and not prepared else clean
     else:
-        keep = [*clean, *old] or tasks[-1:]
+        keep = [*clean, *newest_running] or tasks[-1:]
     for task in tasks:
         if task not in keep:
             context.set_desired_state(slot, task, TaskState.SHUTDOWN)

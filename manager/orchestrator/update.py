@@ -247,10 +247,12 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
 
 def _unfinished(context: ServiceContext, slot: Slot) -> bool:
     """Return whether the slot has a replacement task of the current spec that is still starting or being monitored."""
-    return any(context.clean(task) and _unproven_at(context, task, context.now) for task in slot.live)
+    return any(
+        context.clean(task) and _starting_or_monitored(context, task, context.now) for task in slot.live
+    )
 
 
-def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
+def _starting_or_monitored(context: ServiceContext, task: Task, time: float) -> bool:
     """Return whether `task` was created by an update to replace a running task, and at `time` had neither succeeded nor
     failed yet. That is, it had not exited, and was either still starting or within the update's `monitor` period.
 
@@ -266,7 +268,9 @@ def _unproven_at(context: ServiceContext, task: Task, time: float) -> bool:
 def _part_of_update(context: ServiceContext, task: Task, status: UpdateStatus) -> bool:
     """Return whether the task belongs to this update: it was created after the update started, or an earlier update
     created it and it was still starting or being monitored when this one started."""
-    return task.meta.created_at >= status.started_at or _unproven_at(context, task, status.started_at)
+    return task.meta.created_at >= status.started_at or _starting_or_monitored(
+        context, task, status.started_at
+    )
 
 
 def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:

@@ -251,15 +251,16 @@ class Conmon:
 
     async def freeze(self, task_id: str, frozen: bool) -> None:
         """Pause a container briefly, or end that pause. New execs and health checks wait meanwhile."""
-        gate, stays_closed = self._require_running(task_id).exec_gate, False
+        gate = self._require_running(task_id).exec_gate
         try:
             if frozen:
                 await gate.close()
             await self.pause(task_id, frozen)
-            stays_closed = frozen
-        finally:
-            if not stays_closed:
-                gate.open()
+        except BaseException:
+            gate.open()
+            raise
+        if not frozen:
+            gate.open()
 
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""

@@ -434,7 +434,7 @@ class Supervisor:
             self._pause_lock.release()
 
     async def thaw(self) -> None:
-        """Unpause the container, even if its status does not record it as paused."""
+        """Unpause a container that a previous agent left frozen, whether or not its status records it as paused."""
         try:
             await self.pause(False)
         except Conflict:
@@ -456,7 +456,7 @@ class Supervisor:
             spec = replace(self._launch.task.spec, resources=resources)
             self._launch = replace(self._launch, task=replace(self._launch.task, spec=spec))
 
-    async def _thaw(self) -> None:
+    async def _resume_before_stop(self) -> None:
         await attempt("unfreeze the container", self.id, self.unfreeze())
         if self.status.paused:
             await attempt("unpause the container", self.id, self.pause(False))
@@ -484,7 +484,7 @@ class Supervisor:
         self._restart_requested.clear()
         try:
             with self._marked_restarting():
-                await self._thaw()
+                await self._resume_before_stop()
                 await self._pre_stop(waiter)
                 exit_ = await self._terminate(waiter, self._restart_stop_overrides)
                 await self._run_again(TaskState.RUNNING, exit_, message="restarted")
@@ -640,7 +640,7 @@ class Supervisor:
         exit_: Exit | None = None
         if self.container == "started":
             async with run_concurrently(self._runtime.wait(self.id)) as (waiter,):
-                await self._thaw()
+                await self._resume_before_stop()
                 await self._drain(waiter)
                 await self._pre_stop(waiter)
                 exit_ = await self._terminate(waiter, self.stop_overrides)
