@@ -73,7 +73,7 @@ class Scheduler:
         before, after = change.of(Task)
         self.usage.note(change.obj.id)
         keys: list[Key] = []
-        if after is not None and is_waiting(after) and not _same_except_status(before, after):
+        if after is not None and is_waiting(after) and not _was_already_waiting(before, after):
             keys.append(("service", after.service_id))
         if before is not None and _occupancy(before) > _occupancy(after):
             keys.append(("node", before.node_id))
@@ -321,7 +321,7 @@ def _occupancy(task: Task | None) -> int:
     return 1 + wanted(task) if task is not None and holds_resources(task) else 0
 
 
-def _same_except_status(before: Task | None, after: Task) -> bool:
+def _was_already_waiting(before: Task | None, after: Task) -> bool:
     """Return whether the task was already pending before this change, and its node is unchanged. Such a change is
     typically the scheduler's own update of the pending reason, and needs no new placement attempt."""
     return before is not None and is_waiting(before) and before.node_id == after.node_id
