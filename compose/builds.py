@@ -54,10 +54,9 @@ def image_name(stack: str, service: str) -> str:
 
 
 def in_order(builds: Sequence[Build]) -> list[Build]:
-    """Return one build per image, sorted so that base images are built first.
+    """Flatten the builds and the builds of their base images into one list, with base images first.
 
-    The results have an empty `bases`.
-    """
+    Each image appears once. The `bases` field of each returned build is cleared."""
     found: dict[str, Build] = {}
 
     def take(build: Build) -> None:
@@ -90,8 +89,9 @@ class Builds:
         return self._builds[name]
 
     def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:
-        """Return the additional contexts with `service:` references replaced by images, and the builds of those
-        images."""
+        """Resolve the `service:NAME` entries in a build's `additional_contexts` to the images of those services.
+
+        Returns all additional contexts after this replacement, and the builds that produce those images."""
         contexts, bases = dict(build.additional_contexts), list[Build]()
         for key, location in build.additional_contexts.items():
             kind, _, other = location.partition(":")
@@ -107,7 +107,7 @@ class Builds:
         return contexts, tuple(bases)
 
     def _key(self, entry: str) -> str:
-        """Resolve the path of an `ssh` entry against the project's directory."""
+        """Return a `build.ssh` entry (`ID=PATH`) with a relative PATH resolved against the project's directory."""
         id, _, path = entry.partition("=")
         return entry if path[:1] in ("", "~") else f"{id}={posixpath.join(self._project.directory, path)}"
 

@@ -261,9 +261,8 @@ class _Converter:
     ) -> RestartPolicy:
         """Return the restart policy: `deploy.restart_policy`, else `restart`, else Swarm's default.
 
-        Jobs, and one-shot services whose completion other services wait for, must not run again after they
-        succeed.
-        """
+        Some services must not run again after they succeed, so their default is `on-failure`. These are jobs, and
+        services whose completion another service waits for."""
         job = mode.kind.endswith("-job")
         runs_once = job or name in self._awaited
         declared = deploy.restart_policy
@@ -441,9 +440,8 @@ class _Converter:
     def _with_macs(
         self, name: str, service: model.Service, found: Sequence[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachmentSpec, ...]:
-        """Return the service's network attachments, with the service-level `mac_address` set on the one with the
-        highest priority. If the service can have several tasks, the address is ignored with a warning.
-        """
+        """Apply the service-level `mac_address` to the network attachment with the highest priority, and return all
+        attachments. If the service can have several tasks, the address is ignored with a warning."""
         if not service.mac_address:
             return tuple(found)
         if not found or not convert_fields.single(service):

@@ -178,9 +178,8 @@ def plan_stack(
 
 
 def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
-    """Return the plan with the named `services` marked as updated. Their specs are unchanged, but the deploy would
-    retry their failed tasks.
-    """
+    """Return the plan with `services` marked as updated, because a deploy would retry their failed tasks even though
+    their specs are unchanged."""
 
     def marked(change: Change) -> Change:
         retried = change.kind == "service" and change.name in services
@@ -198,8 +197,9 @@ def summary(stack: str, counts: Mapping[str, int]) -> str:
 
 
 def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
-    """Extract the secret and config versions from the managers' dry-run response, which lists them in the request's
-    order."""
+    """Return which stored object a deploy would use for each secret and config in `request`.
+
+    `answer` is the managers' response to a dry run. It lists these objects in the same order as the request."""
     found: dict[Key, Version] = {}
     requested: tuple[tuple[Kind, Sequence[SecretSpec | ConfigSpec]], ...] = (
         ("secret", request.secrets),
@@ -297,7 +297,8 @@ def _removals(
 
 
 def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[Object]) -> Change:
-    """Return the change to a secret or config, given the version that the managers would use."""
+    """Plan the change to one secret or config. `version` identifies the object, existing or new, in which the managers
+    would store its content."""
     known = next((object_ for object_ in objects if object_.id == version.id), None)
     if known is not None:
         labels = {key: value for key, value in known.spec.labels.items() if key != VERSION_OF_LABEL}
@@ -330,7 +331,9 @@ def _content(spec: object) -> str:
 
 
 def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
-    """Return the spec with its secret and config references pointing to the versions that a deploy would use."""
+    """Return the spec with each secret and config renamed to the object that a deploy would use for it.
+
+    Secrets and configs are immutable, so changed content is stored as a new object with another name."""
 
     def renamed(kind: Kind, references: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(
@@ -495,7 +498,10 @@ _KEYS: Mapping[str, tuple[str, ...]] = {
 
 
 def _keyed(items: tuple[object, ...], path: str) -> dict[str, object] | None:
-    """Convert a tuple to a mapping by its items' keys. Returns None if they have no keys, or a key is not unique."""
+    """Convert a spec's list field to a mapping, so that two lists can be compared item by item.
+
+    For example, `env` is keyed by variable name and `mounts` by target. Returns None if the field at `path` has no such
+    key, or if two items have the same key."""
     name = path.rsplit(".", 1)[-1]
     if name == "env":
         pairs = [str(item).partition("=") for item in items]

@@ -70,7 +70,8 @@ class Project:
         return position
 
     def place(self, *steps: str | int) -> tuple[str, Position]:
-        """Return the dotted path (`services.web.ports[0]`) and source position of a value, as `Report` takes them."""
+        """Return the dotted path (`services.web.ports[0]`) and the file position of a value, for reporting an error or
+        warning about it."""
         path = ""
         for step in steps:
             path = f"{path}[{step}]" if isinstance(step, int) else child_path(path, step)

@@ -1,8 +1,8 @@
-"""Caches the manager's responses to the Engine API process for as long as the cluster state is unchanged.
+"""Lets the Engine API process reuse the manager's responses for as long as the cluster state is unchanged.
 
 The same data is requested repeatedly: one Docker command fetches the same container three times, and tools poll the
-same lists every few seconds. A single call to the manager takes longer than dockerd needs to answer such a request
-completely."""
+same lists every few seconds. Asking the manager each time would be slow: one such call takes longer than dockerd needs
+for the whole request."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ def _length(response: ListResponse) -> int:
 
 
 class CachingStub(Stub):
-    """A gRPC stub that caches responses: it fetches an object or a list only once per user and revision of the
-    manager's state."""
+    """A gRPC stub that caches the objects and lists that it fetches from the manager. Each user's responses are cached
+    separately, and are reused until the cluster state changes."""
 
     def __init__(self, target: str, revision: SharedRevision, timeout: float = 30.0) -> None:
         super().__init__(channel(target), timeout)

@@ -1,9 +1,10 @@
 """The cluster's objects in memory, with indexes, and the interface for reconcilers.
 
-`State` holds the objects and updates its indexes incrementally, so a change never needs a scan. A reconciler reads a
-`View`: the state, plus what earlier reconcilers planned in the same iteration of the control loop. It is given work
-keys (`Key`), which name the objects to reconcile because they were affected by a change or their timer is due. It
-returns a `Plan` of changes."""
+`State` holds the objects and updates its indexes incrementally, so a change never needs a scan.
+
+A reconciler receives a `View` and a set of work keys, and returns a `Plan` of changes. The view shows the state plus
+what earlier reconcilers planned in the same iteration of the control loop. Each work key (`Key`) names an object to
+reconcile, either because a change affected it or because its timer is due."""
 
 from __future__ import annotations
 
@@ -97,7 +98,8 @@ def _files(spec: TaskSpec) -> Iterable[str]:
 
 
 def named_volumes(spec: TaskSpec) -> Iterable[str]:
-    """Return the volume names as written in the mounts. Per-slot volume names are derived from these."""
+    """Return the volume names as written in the spec's mounts. If each replica has its own volume, the actual names are
+    derived from these."""
     return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
 
 
@@ -293,9 +295,9 @@ class Plan:
     `puts` holds whole objects, either modified copies of existing ones (`dataclasses.replace`) or new ones with a fresh
     id. Each object may appear once.
 
-    `wake` sets timers: it maps a work key to the Unix time at which that key is reconciled again even if nothing
-    changes. For the keys that this plan has reconciled, it replaces the previous timers, so a key that is missing from
-    `wake` loses its timer. For any other key, an existing timer is kept if it is due sooner."""
+    `wake` sets timers. It maps a key such as `("service", id)` to the Unix time at which to reconcile that object
+    again, even if nothing changes. Each key that was just reconciled loses its previous timer, and gets a new one only
+    if it is in `wake`. For any other key in `wake`, the earlier of the two timers applies."""
 
     puts: list[Object] = field(default_factory=list[Object])
     deletes: list[Object] = field(default_factory=list[Object])
@@ -308,7 +310,8 @@ class Plan:
         self.deletes.append(obj)
 
     def wake_at(self, key: Key, when: float) -> None:
-        """Reconcile `key` again at `when`, unless an earlier time is already set."""
+        """Set a timer to reconcile the object `key` again at Unix time `when`, unless this plan has an earlier one for
+        it."""
         self.wake[key] = min(when, self.wake.get(key, when))
 
 
@@ -322,11 +325,11 @@ class Reconciler(Protocol):
         ...
 
     def everything(self, view: View) -> Iterable[Key]:
-        """Return the work keys of everything that this reconciler manages. Called when a manager becomes the leader."""
+        """Return the keys of all objects that this reconciler manages. Called when a manager becomes the leader."""
         ...
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
-        """Plan the changes for these work keys (sorted by the caller) at Unix time `now`."""
+        """Plan the changes for the objects that `keys` identify. `keys` is sorted, and `now` is the Unix time."""
         ...
 
 
@@ -350,16 +353,16 @@ class State:
         self.revision = revision
 
     def stage(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
-        """Stage a change that replaces the object with `after` (None deletes it), and remember the committed value for
-        a rollback."""
+        """Replace an object with `after` (None deletes it) as an uncommitted change. The committed value is kept for
+        `rollback`."""
         changed = self._tables.replace(kind, id, after)
         if changed is not None:
             self._undo.setdefault((kind, id), changed.before)
         return changed
 
     def staged(self) -> list[tuple[Kind, str, Object | None, Object | None]]:
-        """Return (kind, id, committed, staged) for every staged object, in the order in which they were first
-        staged."""
+        """Return (kind, id, committed value, new value) for each object with uncommitted changes, in the order of their
+        first change."""
         return [
             (kind, id, before, self._tables.objects[kind].get(id))
             for (kind, id), before in self._undo.items()

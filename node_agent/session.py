@@ -80,7 +80,8 @@ class AssignmentHandler(Protocol):
     """
 
     async def apply(self, assignments: Assignments) -> bool:
-        """Apply the assignments, and return whether the network tables were applied successfully."""
+        """Apply the tasks and network data that the managers sent, and return whether the network data was applied
+        successfully."""
         ...
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
@@ -139,7 +140,7 @@ class Outbox:
 
 
 class Session:
-    """Keeps this node registered with one of the managers, until it leaves."""
+    """Keeps this node registered with one of the managers until the node leaves the cluster."""
 
     def __init__(
         self,
@@ -164,14 +165,14 @@ class Session:
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
         proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
     ) -> None:
-        """The callbacks are:
+        """Set up the agent's session with the managers. The callbacks include:
 
-        `registered`: called with the manager's address when a session starts, and with "" when it ends.
-        `refused`: called with the reason when no manager accepted the registration.
-        `on_contact`: called whenever a manager responds.
-        `on_node`: called with this node's record and the roots to trust, as they arrive.
-        `on_data_port`: called with the UDP port for overlay traffic between nodes.
-        `manager_addresses`: returns the join and API addresses of the manager on this node."""
+        - `registered`: called with the manager's address when a session starts, and with "" when it ends.
+        - `refused`: called with the reason when no manager accepted the registration.
+        - `on_contact`: called whenever a manager responds.
+        - `on_node`: called with this node's record and the root CA certificates to trust, as they arrive.
+        - `on_data_port`: called with the UDP port for overlay traffic between nodes.
+        - `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
         self._request_handler = request_handler
         self._outbox = outbox
@@ -317,7 +318,8 @@ class Session:
         return self._current
 
     async def renew(self, csr: str) -> IssueResponse:
-        """Request a new certificate for the role that this node should have. Raises Unavailable without a manager."""
+        """Request a new node certificate. It is issued for the node's desired role, manager or worker. Raises
+        Unavailable while no manager is connected."""
         stub, _ = self._connection()
         return await stub.unary("CA.Renew", RenewRequest(csr=csr))
 
@@ -344,7 +346,7 @@ class Session:
         return True
 
     async def announce_restart(self) -> None:
-        """Tell the managers that the agent is about to exit and leaves its containers running."""
+        """Tell the managers that the agent is about to exit, but that its containers will keep running."""
         await _wait_with_timeout(SHUTDOWN_ACK_TIMEOUT, self.heartbeat(restarting=True))
 
     async def announce_shutdown(self) -> None:

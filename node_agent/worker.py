@@ -1,8 +1,11 @@
-"""The agent's worker: holds the tasks assigned to this node, with one supervisor per task.
+"""The agent's worker: runs the tasks assigned to this node, with one supervisor per task.
 
-The managers send the desired state (`apply`). The worker implements it through `node_agent.interfaces` and reports task
-statuses. It keeps working without a manager: the last assignments are saved on the tmpfs, so a restarted agent adopts
-running containers without restarting them (like Docker's live restore), and exited ones with their exit codes."""
+The managers send the desired state to `Worker.apply`. The worker carries it out through `node_agent.interfaces`, and
+reports the tasks' statuses.
+
+It also works without a manager, because the last assignments are saved on a tmpfs. A restarted agent uses them to adopt
+running containers without restarting them, like Docker's live restore. It also collects the exit codes of containers
+that have exited."""
 
 from __future__ import annotations
 
@@ -43,8 +46,8 @@ REMOVAL_TIMEOUT = 10.0
 
 
 class Worker:
-    """Runs the tasks assigned to this node. Use as `async with worker:`; leaving the block cancels the supervisors and
-    leaves the containers running."""
+    """Runs the tasks assigned to this node. Use as `async with worker:`. Leaving the block stops supervising the
+    containers, but they keep running."""
 
     def __init__(
         self,
@@ -279,7 +282,8 @@ class Worker:
         return await self.started(task_id).hook(hook, where)
 
     async def limit(self, container: Task) -> None:
-        """Apply a standalone container's current resource limits, if it is running. Raises Invalid."""
+        """Apply updated resource limits to a standalone (`docker run`) container, if it is running. Raises Invalid if
+        the OCI runtime rejects them."""
         if task := self.run_of(container.layer):
             await self._supervisors[task].limit(container.spec.resources)
 
@@ -293,7 +297,8 @@ class Worker:
         await asyncio.gather(*running, return_exceptions=True)
 
     def run_of(self, container: str) -> str:
-        """Return the id of the task running in a standalone container, or "" if there is none."""
+        """Return the id of the task for the current run of a standalone (`docker run`) container, or "" if it is not
+        running."""
         return next((id for id, each in self._runs(container) if each.container == "started"), "")
 
     def _runs(self, container: str) -> list[tuple[str, Supervisor]]:
@@ -346,11 +351,10 @@ class Worker:
         self._unsaved.set()
 
     def _assign(self, task: Task) -> None:
-        """Add an assigned task, or update a known one.
+        """Register a task that the managers assigned to this node, or update it if it is already known.
 
-        This does not start a new task: `apply` does that after it has updated the network. If that `apply` call is
-        interrupted, the next one starts the task.
-        """
+        This does not start the task's container: `apply` does that after it has updated the network. If that `apply`
+        call is interrupted, the next one starts the container."""
         supervisor = self._supervisors.get(task.id)
         if supervisor is None:
             self._supervisors[task.id] = self._new(task)
@@ -401,7 +405,7 @@ class Worker:
         supervisor.desired = TaskState.REMOVE
 
     def _wake(self, supervisor: Supervisor) -> None:
-        """Notify a supervisor that its desired state may have changed."""
+        """Notify a task's supervisor that the task's desired state may have changed."""
         supervisor.wake()
         if supervisor.removed and (supervisor.runner is None or supervisor.runner.done()):
             self._start(supervisor)
@@ -436,16 +440,16 @@ class Worker:
         return True
 
     async def _wait_for_proxy(self, assignments: Assignments) -> bool:
-        """If a task is about to stop, on any node, wait until this node's HTTP proxy has stopped sending
-        requests to it.
-        """
+        """Wait until this node's HTTP proxy no longer sends requests to tasks that are about to stop, on any node.
+
+        Returns False if the wait times out."""
         stopping = any(task.desired_state > TaskState.COMPLETE for task in assignments.tasks)
         if self._proxy is None or assignments.proxy is None or not (stopping or assignments.acknowledge):
             return True
         return await self._proxy.settled()
 
     async def _sweep(self) -> None:
-        """Remove every container, namespace and layer that is not assigned to this node."""
+        """Remove the containers, network namespaces and files of tasks that are not assigned to this node."""
         found = (
             await self._runtime.known(),
             await self._network.known(),
@@ -520,7 +524,8 @@ class Worker:
         )
 
     async def removal(self, owners: Collection[str]) -> None:
-        """Wait, for at most REMOVAL_TIMEOUT, until these removed tasks or standalone containers are cleaned up."""
+        """Wait until removed tasks or standalone containers have been cleaned up. `owners` are their ids. Gives up
+        silently after REMOVAL_TIMEOUT."""
         with suppress(TimeoutError):
             async with asyncio.timeout(REMOVAL_TIMEOUT):
                 while any(
@@ -575,7 +580,8 @@ class Worker:
             _log.exception("unused images could not be unmounted")
 
     async def _save_loop(self) -> None:
-        """Save the assignments for the next agent, at most twice a second because they may be large."""
+        """Save the assignments whenever they change, so that they survive an agent restart. They may be large, so they
+        are saved at most twice a second."""
         while True:
             await self._unsaved.wait()
             self._unsaved.clear()

@@ -163,7 +163,7 @@ class SingleFlight(Generic[K, A]):
             task.exception()  # mark it as retrieved: there may be no waiter left
 
     async def end(self) -> None:
-        """Cancel the work that is still running, and wait until all has finished."""
+        """Cancel all calls that are still running, and wait until they have finished."""
         await end(*self._in_flight.values())
 
 
@@ -225,8 +225,9 @@ async def until_cut(
 
 
 async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
-    """Batch the items that are available together or arrive within `pause` seconds, at most `most` per batch. A slow
-    consumer applies backpressure to the stream."""
+    """Yield `items` in batches of up to `most`. After a batch's first item arrives, wait `pause` seconds for more.
+
+    If the consumer is slow, reading from `items` pauses too (backpressure)."""
     queue: asyncio.Queue[A] = asyncio.Queue(most)
     finished = asyncio.Event()
 
@@ -258,8 +259,10 @@ class Readable(Protocol):
 
 
 async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
-    """Yield a stream in chunks of `size` bytes; the last may be shorter. Forwarding has a cost per message, and pipes
-    and clients deliver many small pieces."""
+    """Read a stream and yield it in chunks of `size` bytes; the last may be shorter.
+
+    Pipes and clients deliver many small pieces. Combining them makes forwarding cheaper, since each message has a cost.
+    """
     try:
         while True:
             yield await stream.readexactly(size)

@@ -39,7 +39,8 @@ class FieldProblem(NamedTuple):
 
 
 class InvalidFields(Invalid):
-    """A spec has invalid fields. `problems` lists them; other processes receive a plain `Invalid`."""
+    """A spec has invalid fields, which `problems` lists. When this error is sent to another process, it arrives as a
+    plain `Invalid`."""
 
     def __init__(self, problems: Iterable[FieldProblem], subject: str = "") -> None:
         self.problems = tuple(problems)
@@ -137,15 +138,18 @@ _BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CL
 
 
 def class_name(error: BaseException) -> str:
-    """Return the class name under which an error is sent to another process: that of its nearest base class that every
-    release knows."""
+    """Return the class name to use when sending `error` to another process.
+
+    That process may run another pyswarm release, so this is the error's most specific class that every release knows.
+    """
     return next((cls for cls in type(error).__mro__ if cls in _CLASSES), PyswarmError).__name__
 
 
 def kind_name(error: BaseException) -> str:
-    """Return the name of the error's class if it is a subclass that older releases do not know (see `_KINDS`), and
-    otherwise "". When an error is sent to another process, this name accompanies the name of a base class that all
-    releases know (see `class_name`)."""
+    """Return the name of the error's class if older pyswarm releases do not know that class, and otherwise "".
+
+    `_KINDS` lists these classes. When an error is sent to another process, this name is sent in addition to
+    `class_name(error)`, which every release understands."""
     return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
 
 
@@ -159,8 +163,10 @@ CANCELLED, DEADLINE_EXCEEDED, UNIMPLEMENTED, UNAVAILABLE, UNAUTHENTICATED = 1, 4
 
 
 def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmError:
-    """Convert the status of a failed gRPC call to an error: the class that the server raised (given by `name` and
-    `kind`), or else one that matches gRPC's status code."""
+    """Convert the status of a failed gRPC call to a pyswarm error.
+
+    If the server reported its error's class (`name`) and subclass (`kind`), that error is recreated. Otherwise the
+    class is chosen from the gRPC status `code`."""
     if name:
         return named(name, text, kind)
     if code == DEADLINE_EXCEEDED:

@@ -85,9 +85,8 @@ class LocalContext:
     ) -> None:
         """List and hash the files of the build context. This blocks, and raises Invalid if a file cannot be read.
 
-        `extra_contexts` has one pair per additional build context: the folder that holds it in the node's copy of the
-        files, and its local path.
-        """
+        `extra_contexts` lists the additional build contexts as (folder, local path). The node that builds the image
+        keeps a copy of each one in that folder."""
         folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
         folders += [
             (folder, source.resolve(), ignore_file_of(source, "")) for folder, source in extra_contexts
@@ -116,7 +115,8 @@ class LocalContext:
         return len(entries) <= MAX_ENTRIES and all(entry.kind != "special" for entry in entries)
 
     async def dialogue(self, receive: Callable[[], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
-        """Yield the messages that bring the node's mirror up to date. `receive` returns the node's next message."""
+        """Yield the messages that update the node's copy of this build context. `receive` returns the node's next
+        message."""
         remote = await receive()
         self.accepted = True
         for number, part in enumerate(split(self._listing)):

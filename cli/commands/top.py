@@ -84,7 +84,7 @@ class Watch:
         height: int,
         machines: Iterable[api.Use] = (),
     ) -> str:
-        """Render the screen with as many services as fit, highest CPU usage first."""
+        """Render the screen of `pyswarm top`: the nodes, then as many services as fit, highest CPU usage first."""
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
         by_node: dict[str, ResourceUsage] = {node.id: ResourceUsage() for node in nodes}
         by_service: dict[str, ResourceUsage] = {service.id: ResourceUsage() for service in services}

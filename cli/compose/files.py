@@ -44,7 +44,7 @@ class Sources:
 
     @classmethod
     def of(cls, options: Mapping[str, Any]) -> Sources:
-        """Combine a command's own options with those given between `compose` and the command name."""
+        """Merge a subcommand's `options` with the global ones in `pyswarm compose [OPTIONS] COMMAND`."""
         before = settings().sources
         return cls(
             files=(*before.files, *options["files"]),
@@ -65,10 +65,10 @@ class Sources:
         use: Callable[[Project], object] | None = None,
         recorder: Recorder | None = None,
     ) -> Project:
-        """Load the Compose project. Without `passes`, all loader passes run.
+        """Load the Compose project. `passes` selects the steps of the loader to run; by default, all of them run.
 
-        For `use`, see `compose.load.load_project`.
-        """
+        `use` is the caller's next step, such as converting the project to specs. If loading fails, the loader may try
+        that step too, so that its errors appear in the same report (see `compose.load.load_project`)."""
         from compose.load import ALL_PASSES, load_project
         from compose.start import DISK
 

@@ -190,7 +190,9 @@ def has_input() -> bool:
 
 
 async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[str, Any]) -> ServiceSpec:
-    """Make sure that the service's image is on the project's node, and return the service's spec for that node."""
+    """Return the service spec on which a `compose run` container is based, adapted to the node that runs the project.
+
+    The service's image is first built or pulled on that node, if necessary."""
     selected = local.select_services(specs, [service])
     images = await prepare(
         scope,
@@ -220,7 +222,7 @@ def _overrides(
     tty: bool,
     stdin: bool,
 ) -> local.OneOff:
-    """Convert the options of `run` to overrides of the service's spec."""
+    """Convert the options of `compose run` to settings that override the service's spec in the new container."""
     import shlex
 
     from pyswarm.clock import RandomIds
@@ -359,7 +361,8 @@ class Foreground:
         self._sending.start(node_client.ask(self._client, kill, node=self._task.node_id))
 
     async def _current_task(self) -> Task | None:
-        """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
+        """Return the task of the `compose run` container, or None if it has none yet. Raises NotStarted if the
+        container cannot start."""
         task = await self._watcher.task()
         if task is None:
             return None
@@ -383,7 +386,7 @@ class Foreground:
             return (streams if streams.done() else failure).result()
 
     async def _raise_on_failure(self) -> int:
-        """Raise NotStarted if the container cannot be created; otherwise wait forever."""
+        """Watch the container's startup, and raise NotStarted if it fails. If it succeeds, wait until cancelled."""
         while True:
             task = await self._current_task()
             if task is not None and task.status.state >= TaskState.RUNNING:

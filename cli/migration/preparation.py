@@ -35,7 +35,9 @@ class Preparation:
         """A (pinned image name, node id) pair for each image that a node already has."""
 
     async def run(self, inventory: Inventory) -> Record:
-        """Copy everything to pyswarm, and return the journal record updated with each service's pinned image."""
+        """Copy the node labels, networks, volume definitions, configs, secrets and images of the stacks to pyswarm.
+
+        Returns the migration's record, updated with each service's image name pinned to a digest."""
         client, local = self._client, self._record.engines[0]
         present = await node_client.ready(client)
         nodes = desired.with_swarm_labels(present, inventory)
@@ -117,7 +119,8 @@ class Preparation:
         return pinned
 
     async def _import(self, image: Image) -> tuple[str, str]:
-        """Copy an image from Docker once. Returns its pinned name, and the node that has it."""
+        """Copy an image from Docker to pyswarm, unless an earlier call did so. Returns the image's name pinned to a
+        digest, and the id of the node that has the image."""
         engine = self._record.engine(image.node)
         if (image.name, image.id) not in self._sources:
             self._report(f"Copying image {image.name} on {engine.name}")

@@ -97,5 +97,5 @@ def _total_width(rows: Sequence[Sequence[str]]) -> int:
 
 
 def coloured(text: str) -> str:
-    """Color the states that need attention red, unless NO_COLOR is set."""
+    """Highlight words such as `Down` and `Failed` in red, unless NO_COLOR is set."""
     return text if os.environ.get("NO_COLOR") else _BAD.sub("\x1b[31m\\1\x1b[0m", text)

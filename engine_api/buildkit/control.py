@@ -72,7 +72,8 @@ class Builder:
         return self._builds[ref]
 
     def session(self, id: str) -> asyncio.Future[Session]:
-        """Return a future for a client's session, which may arrive after the call that refers to it."""
+        """Return a future for the BuildKit session with this id. A client may refer to a session before it has opened
+        it."""
         if id not in self.sessions:
             self.sessions[id] = asyncio.get_running_loop().create_future()
         return self.sessions[id]
@@ -172,7 +173,7 @@ def _worker() -> pb.WorkerRecord:
 
 
 def _build_id(context: Any) -> str:
-    """Return the id of the build that a frontend call belongs to."""
+    """Return the build id from the metadata of a gRPC call. Raises Invalid if there is none."""
     for key, value in context.invocation_metadata() or ():
         if key == _BUILD_ID:
             return str(value)

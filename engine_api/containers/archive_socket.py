@@ -71,12 +71,12 @@ async def write(call: Call, request: WriteFiles) -> bool:
 
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
-    """Give an uploaded archive to the agent's archive helper, the subprocess that unpacks it, over `connection`.
+    """Send an uploaded archive over `connection` to the agent's subprocess that unpacks it.
 
-    If `chunked` is None, the request body is forwarded. Otherwise `chunked` has the bytes received so far and the
-    descriptor of the client's socket, from which the helper reads the rest itself (see
-    `node_agent.archive.streams.receive_archive`). That is faster, because forwarding a body takes as long as unpacking
-    it."""
+    If `chunked` is None, this function forwards the request body. Forwarding takes as long as unpacking, so a chunked
+    upload takes a faster path. `chunked` then holds the bytes received so far and the file descriptor of the client's
+    socket. The subprocess gets both, and reads the rest directly from the client (see
+    `node_agent.archive.streams.receive_archive`)."""
     loop = asyncio.get_running_loop()
     with suppress(ConnectionError):  # the helper gave up, and the agent reports why
         try:

@@ -19,11 +19,12 @@ def standalone_service(container: Container, hint: str) -> Service:
 
 
 def changeable(container: Container, hint: str) -> Service:
-    """Return the service record that represents a standalone (`docker run`) container, for a caller that will change
-    the container without stopping it.
+    """Check that a container can be changed without stopping it, and return the service record that stores its
+    settings.
 
-    Raises Conflict if the container belongs to a Swarm service (with `hint` appended to the message), or if it is
-    running and was started by an earlier release of pyswarm."""
+    Only standalone (`docker run`) containers can be changed. For a container of a Swarm service, this raises Conflict
+    with `hint` appended to the message. It also raises Conflict for a running container that an earlier release of
+    pyswarm started."""
     if container.is_legacy:
         raise Conflict(
             f"container {container.name} was started by an earlier release of pyswarm, and cannot be changed "

@@ -32,7 +32,7 @@ _CPU_SET = re.compile(r"(\d+(-\d+)?(,\d+(-\d+)?)*)?")
 
 
 def check(config: Json, host: Json) -> None:
-    """Raise Invalid for the first problem found."""
+    """Validate the Config and HostConfig of a request to create a container. Raises Invalid for the first problem."""
     for reasons in (
         _process_errors(config, host),
         _mode_errors(host),
@@ -227,7 +227,8 @@ def _texts(host: Json, name: str) -> Sequence[str]:
 
 
 def _number(body: Json, name: str) -> int:
-    """Return an integer field, or 0 if it is not a number. The code that reads the field reports the type error."""
+    """Return the integer field `name` of `body`, or 0 if it is not an integer. A wrong type is reported elsewhere, when
+    the request is converted."""
     value = body.get(name)
     return int(value) if isinstance(value, int) else 0
 

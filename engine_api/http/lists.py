@@ -24,12 +24,12 @@ def encoded(entry: object) -> bytes:
 
 
 def list_response(entries: Iterable[bytes]) -> web.Response:
-    """Return a response with a list of `encoded` entries."""
+    """Return a response whose body is a JSON array of `entries`, which are already JSON-encoded."""
     return web.Response(body=b"[%b]\n" % b",".join(entries), content_type="application/json")
 
 
 async def stream_list(call: Call, entries: Iterator[bytes]) -> web.StreamResponse:
-    """Respond with a list of `encoded` entries of any length, streaming it if it is long."""
+    """Respond with a JSON array of `entries`, which are already JSON-encoded. A long array is streamed in parts."""
     part = list(islice(entries, BATCH_SIZE))
     if len(part) < BATCH_SIZE:
         return list_response(part)

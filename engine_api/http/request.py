@@ -50,7 +50,7 @@ class Backend:
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request. Invalid input is raised as Invalid, naming the parameter."""
+    """One Engine API request, with parsers for its parameters. A bad value raises Invalid, naming the parameter."""
 
     request: web.Request
     backend: Backend
@@ -66,7 +66,8 @@ class Call:
         return self.request[CLIENT]
 
     async def require_admin(self, action: str) -> None:
-        """Require the admin role for an action that this process performs itself. Raises PermissionDenied."""
+        """Raise PermissionDenied if the calling user is not an administrator. Use this for actions that the Engine API
+        process performs itself, without a manager's permission check."""
         user = (await self.client.info()).user
         if user is not None and not any(grant.role == "admin" for grant in user.grants):
             raise PermissionDenied(f"{user.name} is not allowed to {action}: the admin role is required")
@@ -148,8 +149,7 @@ class Call:
             raise Invalid(f"invalid JSON: {error}") from None
 
     def registry_auth(self) -> str:
-        """Return the credentials in X-Registry-Auth as our API takes them (base64-encoded JSON), or "" if there are
-        none."""
+        """Return the X-Registry-Auth header (base64-encoded JSON), or "" if it contains no credentials."""
         return (
             self.request.headers.get("X-Registry-Auth", "")
             if any(self._base64_json("X-Registry-Auth").values())
@@ -157,7 +157,8 @@ class Call:
         )
 
     def registry_auths(self) -> Mapping[str, str]:
-        """Return the credentials in X-Registry-Config by registry, each in the form of `registry_auth`."""
+        """Return the credentials in the X-Registry-Config header, by registry. Each value is base64-encoded JSON, like
+        an X-Registry-Auth header."""
         found = self._base64_json("X-Registry-Config").items()
         return {server: registries.header(login) for server, login in found}
 

@@ -90,7 +90,8 @@ __all__ = [name for names in _MODULES.values() for name in names]
 
 
 def __getattr__(name: str) -> object:
-    """Import a module when one of its names is first used, since a command needs only one or two of them."""
+    """Import the submodule that defines `name` on first use. Imports are lazy because a CLI command needs only one or
+    two of the submodules."""
     for module, names in _MODULES.items():
         if name in names:
             found = getattr(importlib.import_module(f"{__name__}.{module}"), _RENAMED.get(name, name))

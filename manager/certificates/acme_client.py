@@ -78,7 +78,8 @@ class AcmeClient:
         self._net.session.close()
 
     def log_in(self, eab_key: str) -> None:
-        """Find the key's account, or create it. This agrees to the CA's terms of service."""
+        """Find the ACME account that belongs to this client's private key, or create it. Creating it accepts the CA's
+        terms of service."""
         with self._request():
             try:
                 response = self._post("newAccount", messages.NewRegistration(only_return_existing=True))
@@ -204,7 +205,10 @@ class AcmeClient:
 
     @contextmanager
     def _request(self) -> Generator[None]:
-        """Verify the CA with the configured roots during the block, and turn every failure into AttemptFailed."""
+        """Wrap requests to the CA, and convert every failure inside the `with` block to AttemptFailed.
+
+        The CA's TLS certificate is verified against the configured root certificates, or the system's if there are
+        none."""
         self._status, self.retry_after = 0, 0.0
         with tempfile.NamedTemporaryFile("w", suffix=".pem") as roots:  # `requests` takes them only as a file
             roots.write(self._settings.roots)

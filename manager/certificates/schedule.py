@@ -22,7 +22,7 @@ RENEWAL_INFO_INTERVAL = 12 * HOUR
 
 
 class AttemptFailed(Exception):
-    """No certificate was obtained. `wait` is the number of seconds that the CA asked for before the next request."""
+    """A certificate request failed. `wait` is the delay, in seconds, that the CA requires before a retry."""
 
     def __init__(self, reason: Reason, wait: float = 0.0) -> None:
         super().__init__(reason.text)
@@ -32,7 +32,7 @@ class AttemptFailed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Issued:
-    """A checked certificate chain and its key, both in PEM."""
+    """A validated certificate chain and its private key, both in PEM format."""
 
     chain: str
     key: bytes
@@ -42,7 +42,7 @@ class Issued:
 
 
 def due_at(certificate: Certificate) -> float | None:
-    """Return when the next attempt may start; None if there is nothing to do."""
+    """Return the earliest time at which to request or renew this certificate, or None if no new request is needed."""
     if certificate.unused or certificate.order is not None:
         return None
     if certificate.issued_by != certificate.source or not certificate.renew_at:
@@ -117,5 +117,5 @@ def with_suggested_renewal(certificate: Certificate, renew_at: float | None, now
 
 
 def renewing_now(certificate: Certificate) -> Certificate:
-    """Return the record after a user has asked for a new certificate now."""
+    """Return the certificate record with its renewal due immediately and its failures cleared, for a manual renewal."""
     return replace(certificate, renew_at=0.0, retry_at=0.0, failures=0, reason=None)

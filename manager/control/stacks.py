@@ -183,7 +183,8 @@ class Builder:
 
     @staticmethod
     def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAction:
-        """Update a volume and the per-slot volumes derived from it."""
+        """Update a volume's spec. If replicas have their own volumes derived from it (per-slot volumes), update those
+        too."""
         validate.volume(spec)
         tx.put(with_new_spec(found, spec))
         for volume in tx.view.volumes():
@@ -244,14 +245,16 @@ class Builder:
 
 
 def _one_off_jobs(view: View) -> set[str]:
-    """Return the names of the jobs of `stack run`, which a deploy must not interrupt."""
+    """Return the names of the one-off jobs that `pyswarm stack run` started. A deploy must not interrupt them."""
     return {service.spec.name for service in view.services() if ONE_OFF_LABEL in service.spec.labels}
 
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
-    """Return the names of the secrets or configs (`kind`) that pruning the stack must keep: all versions, old and new,
-    of those that this deploy defines. `manager.orchestrator.config_gc` deletes the old versions later, once no service,
-    previous spec or task needs them."""
+    """Return the names of the secrets or configs (`kind`) that must be kept when the stack is pruned.
+
+    Each change to the content of a secret or config creates a new object, called a version. If this deploy defines the
+    secret or config, all its versions are kept. `manager.orchestrator.config_gc` deletes an old version later, once no
+    service, previous spec or task needs it."""
     found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
@@ -294,8 +297,8 @@ def _referenced(view: View) -> set[str]:
 
 
 def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
-    """Return the spec without the networks that were rejected, so that their absence is not reported as a second
-    error."""
+    """Return the spec without the `refused` networks, which failed to deploy. Otherwise the service would cause a
+    second error because those networks are missing."""
     if not refused:
         return spec
     networks = tuple(each for each in spec.task.networks if each.target not in refused)
@@ -303,9 +306,10 @@ def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpe
 
 
 def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> ServiceSpec:
-    """Return the service spec with its secrets and configs renamed to the versions that this deploy uses. Each content
-    of a secret or config is a separate object (a version), and `names` maps the kind and the name that the user wrote
-    to that object's name. The file names inside the container do not change."""
+    """Return the service spec with each secret and config renamed to the object that this deploy uses for it.
+
+    Secrets and configs are immutable, so changed content is stored as a new object with another name. `names` maps
+    (kind, name that the user wrote) to the name of that object. The file names inside the container do not change."""
 
     def rename(kind: Kind, files: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(
@@ -373,7 +377,8 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 
 
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
-    """Remove everything in the stack except its volumes, including its history. Raises NotFound if it is empty."""
+    """Remove the stack's objects and its deployment history, but keep its volumes. Raises NotFound if there is nothing
+    to remove."""
     history = [*tx.view.revisions(stack), *filter(None, [tx.view.get(GitSource, stack)])]
     for record in history:
         tx.delete(record)

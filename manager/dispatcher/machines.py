@@ -27,7 +27,8 @@ Probe = Callable[[Collection[str]], Awaitable[Collection[str]]]
 
 
 class MachineProber:
-    """Probes the machines of nodes that are marked down, until the machines stop responding too."""
+    """Checks whether a node's machine is still reachable after its agent has stopped sending heartbeats. Probing ends
+    once the machine stops answering."""
 
     def __init__(self, controller: Controller, probe_hosts: Probe) -> None:
         self._controller = controller
@@ -66,7 +67,7 @@ class MachineProber:
                     await self._controller.submit(lambda tx, id=id: _mark_lost(tx, id))
 
     def _addresses(self, view: View) -> dict[str, str]:
-        """Return the addresses of the machines to probe by node id, and stop tracking all other nodes."""
+        """Return a mapping from node id to address for the machines that still need probing. Forget all other nodes."""
         nodes = [
             node for id in self._missed_probes if (node := view.get(Node, id)) is not None and _watched(node)
         ]

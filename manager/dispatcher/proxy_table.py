@@ -1,4 +1,5 @@
-"""Computes the routes, tasks and certificates that the nodes' proxies serve, and the changes to them. Does no I/O."""
+"""Computes the table that configures each node's reverse proxy (routes, backend tasks and certificates), and
+incremental updates to it. Does no I/O."""
 
 from __future__ import annotations
 
@@ -29,7 +30,7 @@ T = TypeVar("T")
 
 
 def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:
-    """Return the service's routes and healthy tasks. `network_id` is the ingress network's."""
+    """Return the service's reverse proxy routes and healthy tasks. `network_id` is the id of the ingress network."""
     previous = _previous_ports(service)
     targets = (
         _target(service, task, target.address, previous)
@@ -63,9 +64,10 @@ def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> t
 
 
 class _Ports(NamedTuple):
-    """The container ports in one version of a service's spec. `published` is the target port of the service's first
-    published TCP port, and `route_ports` has the target port of each of its reverse proxy routes. 0 means that no port
-    is specified."""
+    """The container ports to which the reverse proxy may send requests, according to one version of a service's spec.
+
+    `published` is the container side of the first published TCP port. `route_ports` has one port for each of the
+    service's proxy routes. 0 means that no port is specified."""
 
     published: int
     route_ports: tuple[int, ...]
@@ -77,7 +79,8 @@ def _published_port(spec: ServiceSpec) -> int:
 
 
 def _previous_ports(service: Service) -> _Ports | None:
-    """Return the container ports that the service's previous spec specified for the routes that the service has now.
+    """Return the container ports from the service's previous spec, with one entry for each current proxy route.
+
     Returns None if the previous spec had no routes, or the ports are unchanged."""
     spec, previous = service.spec, service.previous_spec
     if previous is None or not previous.domains:
@@ -111,8 +114,9 @@ def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
 
 
 class ProxyTracker:
-    """Maintains the table of routes, certificates and challenges that is sent to every node's reverse proxy. Call
-    `note` with each committed change, then `refresh` to update the table."""
+    """Maintains the table that is sent to every node's reverse proxy: routes, TLS certificates and ACME challenges.
+
+    Call `note` with each committed change to the cluster state, then `refresh` to update the table."""
 
     def __init__(self, view: View) -> None:
         self._services: dict[str, ProxyService] = {}
@@ -197,8 +201,10 @@ def _sorted(items: Mapping[str, T]) -> tuple[T, ...]:
 def _update(
     known: dict[str, T], found: Mapping[str, T], checked: Iterable[str]
 ) -> tuple[tuple[T, ...], tuple[str, ...]]:
-    """Update `known` with `found`, and remove the `checked` keys that `found` lacks. Returns the changed items and the
-    removed keys."""
+    """Copy the items of `found` into `known`, and return (changed items, removed keys).
+
+    `checked` lists the keys that the caller looked up. Any of them that is missing from `found` is removed from
+    `known`."""
     removed = tuple(sorted(key for key in checked if key in known and key not in found))
     changed = {key: item for key, item in found.items() if known.get(key) != item}
     known.update(changed)

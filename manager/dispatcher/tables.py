@@ -62,7 +62,8 @@ class MemberTable:
         self.number = 0
 
     def tasks(self, view: View) -> list[str]:
-        """Return the ids of the tasks that are members or may become members."""
+        """Return the ids of the tasks that are in this table, or that are attached to its network and may be added to
+        it."""
         ids = {task.id: None for task in view.tasks_of_network(self._network.id)}
         return list({**ids, **dict.fromkeys(self._members)})
 
@@ -166,14 +167,15 @@ def _same_network(one: Network, other: Network) -> bool:
 
 
 class _Targets:
-    """The tasks behind one service's ingress ports, updated task by task."""
+    """The tasks to which the routing mesh forwards connections for one service's published ports."""
 
     def __init__(self) -> None:
         self._targets: dict[str, IngressTarget] = {}
         self._order: list[str] = []
 
     def update(self, task_id: str, target: IngressTarget | None) -> bool:
-        """Set or remove the task's target. Returns whether anything changed."""
+        """Set the address at which the routing mesh reaches a task; None removes the task. Returns whether anything
+        changed."""
         before = self._targets.get(task_id)
         if target == before:
             return False
@@ -191,7 +193,9 @@ class _Targets:
 
 
 class IngressTable:
-    """The table of ingress ports, updated per service and task. It has a version number, like `MemberTable`."""
+    """The ports that are published on the routing mesh, each with the tasks that serve it.
+
+    The table is updated incrementally, and each change increases its version, `number`."""
 
     def __init__(self, view: View) -> None:
         network = ingress_network(view)
@@ -206,9 +210,9 @@ class IngressTable:
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
     def refresh(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
-        """Update this table of routing mesh ports from the cluster state, and return whether it changed. The keys of
-        `services` are the ids of the services to update, and each value lists the ids of that service's tasks that may
-        have changed."""
+        """Update this table of routing mesh ports from the cluster state, and return whether it changed.
+
+        `services` maps the id of each service to update to the ids of its tasks that may have changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
         if not changed:
             return False

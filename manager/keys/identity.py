@@ -22,7 +22,8 @@ CERTIFICATE_CHECK = 5.0
 
 
 class Etcd(Protocol):
-    """The certificate that a manager's etcd presents, and the roots that it loaded when it started."""
+    """The TLS state of a manager's etcd: the certificate that it presents (`tls`), and the root CA certificates that it
+    loaded at startup (`trusted`)."""
 
     tls: TLS
     trusted: bytes
@@ -34,11 +35,13 @@ async def follow_certificate(
     take: Callable[[TLS], Awaitable[None]],
     restart: Callable[[], Awaitable[None]],
 ) -> None:
-    """Poll this node's certificate files forever. Calls `take` with the files' contents when they have changed, and
-    `restart` when etcd must be restarted to load changed root CAs.
+    """Poll this node's certificate files forever, and pass any change on to etcd.
 
-    A change is detected by comparing the files with the certificates that etcd currently uses. Comparing them with the
-    previous poll would be unreliable, because a renewal or an etcd restart can happen at any time."""
+    When the files change, `take` is called with their contents. When the root CAs change, `restart` is called, because
+    etcd loads them only at startup.
+
+    Each poll compares the files with the certificates that etcd currently uses. A comparison with the previous poll
+    would be unreliable, because a renewal or an etcd restart can happen at any time."""
     while True:
         await asyncio.sleep(in_step(CERTIFICATE_CHECK))
         found = node_tls(config)
@@ -53,7 +56,7 @@ async def follow_certificate(
 
 
 def same_roots(before: bytes, now: bytes) -> bool:
-    """Return whether two bundles contain the same roots."""
+    """Return whether two PEM bundles contain the same root CA certificates, in any order."""
     return set(pki.load_certificates(before)) == set(pki.load_certificates(now))
 
 

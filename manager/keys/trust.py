@@ -1,5 +1,6 @@
-"""Determines the signing root and the trusted roots, also during a rotation, and tracks issued and revoked node
-certificates. Does no I/O."""
+"""Determines which root CA signs node certificates and which root CAs nodes trust, including during a CA rotation.
+
+Also tracks the node certificates that were issued and revoked. Does no I/O."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from pyswarm.transport import pki
 
 @dataclass(frozen=True, slots=True)
 class Signer:
-    """The current signing root, which during a rotation is the new one."""
+    """The root CA that currently signs node certificates. During a CA rotation, this is the new root."""
 
     cert: str
     key: bytes
@@ -23,14 +24,15 @@ class Signer:
 
 
 def signer_of(ca: RootCA) -> Signer:
-    """Return the current signing root."""
+    """Return the root CA that signs node certificates. During a CA rotation, this is the new root."""
     if ca.rotation is not None:
         return Signer(ca.rotation.cert, ca.rotation.key, ca.rotation.cross_signed)
     return Signer(ca.cert, ca.key)
 
 
 def trust_of(ca: RootCA) -> str:
-    """Return the roots (PEM) that nodes must trust, two during a rotation."""
+    """Return the root CA certificates (PEM) that nodes must trust. During a CA rotation, both the old and the new root
+    are included."""
     return ca.cert if ca.rotation is None else pki.bundle([ca.cert, ca.rotation.cert])
 
 
@@ -48,8 +50,8 @@ def issued(node: Node, identity: pki.Identity, now: float) -> Node:
 
 
 def revoked(cluster: Cluster, node: Node, now: float) -> Cluster:
-    """Return the cluster record with all certificates of a demoted or removed node revoked, dropping expired
-    entries."""
+    """Return the cluster record with a demoted or removed node's certificates added to the revocation list.
+    Certificates that have expired are dropped from the list."""
     revoking = {c.serial: c.until for c in node.certificates if c.until > now}
     if node.certificate_serial:
         lifetime = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)

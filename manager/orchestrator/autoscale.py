@@ -37,8 +37,10 @@ class TaskUse:
 
 
 class Meter(Mapping[str, TaskUse]):
-    """Each task's usage, computed from the stats that agents report. CPU time becomes the average rate since the
-    previous lookup of that task, so it covers the time between two autoscaler runs."""
+    """Maps each task's id to its resource usage, computed from the stats that agents report.
+
+    CPU usage is averaged over the time since the previous lookup of that task. In practice, that is the time between
+    two autoscaler runs."""
 
     def __init__(self) -> None:
         self.stats: Mapping[str, ContainerStats] = {}

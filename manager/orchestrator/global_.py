@@ -22,8 +22,9 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def missing_slots(context: ServiceContext, slots: Container[str]) -> list[Slot]:
-    """Return an empty slot for each node that should run a task of the global service but has no slot in `slots`
-    yet."""
+    """Return a new, empty slot for each node that should run the global service but has no slot yet.
+
+    A slot holds the service's tasks on one node. `slots` has the keys of the existing slots."""
     every = ((node, Slot.empty(context.service, node_id=node.id)) for node in context.view.nodes())
     return [slot for node, slot in every if slot.key not in slots and takes_new_tasks(node, context.service)]
 

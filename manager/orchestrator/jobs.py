@@ -83,9 +83,10 @@ def _next_iteration(context: ServiceContext) -> None:
 def old_iterations_to_remove(
     context: ServiceContext, iterations: Mapping[int, Sequence[Task]], current: int
 ) -> list[int]:
-    """Return the job's earlier runs (iterations) whose tasks should be removed. For an unscheduled job, these are all
-    earlier runs. For a cron job, they are the finished runs beyond its history limit, plus active runs if its
-    concurrency is `replace`."""
+    """Return the job's earlier runs (iterations) whose tasks should be removed.
+
+    A job without a cron schedule keeps no earlier runs. A cron job keeps finished runs up to its history limit. It also
+    keeps runs that are still active, unless its concurrency policy is `replace`."""
     cron = context.service.spec.cron
     earlier = sorted((i for i in iterations if i != current), reverse=True)
     if cron is None:

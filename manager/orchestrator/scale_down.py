@@ -1,4 +1,4 @@
-"""Chooses the slots to remove in order to scale down a service, using the scheduler's ranking in reverse."""
+"""Chooses which replicas (slots) to remove when a service is scaled down, by reversing the scheduler's ranking."""
 
 from __future__ import annotations
 
@@ -12,9 +12,11 @@ from pyswarm.status.tasks import running
 
 
 def slots_to_remove(view: View, service: Service, slots: Sequence[Slot], count: int) -> list[Slot]:
-    """Return `count` slots to remove: first those without a live task, then in the scheduler's removal order.
+    """Choose `count` replicas (slots) to remove. Those without a live task go first, and the scheduler's
+    `removal_order` ranks the rest.
 
-    A stateful service (`volumes_per_slot`) loses its highest slots, so that the remaining ones are numbered 1 to n."""
+    If each replica has its own volumes (`volumes_per_slot`), the highest-numbered ones are removed instead, so that the
+    remaining ones are numbered 1 to n."""
     if service.spec.volumes_per_slot:
         return sorted(slots, key=lambda slot: -slot.number)[:count]
     idle = [slot for slot in slots if not slot.live]

@@ -94,7 +94,8 @@ def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> S
 
 
 def check_names(sources: StackSources) -> None:
-    """Raise Invalid for a file name that an export would write outside its directory."""
+    """Raise Invalid if a source file has an unsafe name, such as `../x`, which would make `stack export` write outside
+    its output directory."""
     for file in sources.files:
         if "\0" in file.name or {"", ".", ".."} & set(file.name.split("/")):
             raise Invalid(
@@ -107,7 +108,7 @@ def size_of(sources: StackSources) -> int:
 
 
 def file_ids(content: RevisionContent) -> tuple[str, ...]:
-    """Return the ids of the secrets and configs that the content refers to."""
+    """Return the ids of the secrets and configs that a stack revision refers to."""
     sources = content.sources or StackSources()
     ids = {each.id for each in (*content.secrets, *content.configs)}
     ids |= {*(each.source for each in sources.files), *sources.secret_variables.values()}

@@ -1,5 +1,5 @@
-"""Adds revisions to a stack's deployment history, and keeps the history bounded. Each function runs inside a
-mutation."""
+"""Adds revisions to a stack's deployment history, and deletes old ones. The functions run inside the caller's
+transaction on the cluster state."""
 
 from __future__ import annotations
 
@@ -24,8 +24,10 @@ seconds apart. This is needed because Docker's client deploys a stack one servic
 def record(
     tx: Transaction, builder: Builder, revision: StackRevision, content: RevisionContent
 ) -> StackRevision:
-    """Give the revision the next number, and store it with its content. An earlier revision that is still rolling out
-    is closed: as succeeded if its services have converged, and otherwise as superseded."""
+    """Add the revision and its content to the stack's history, under the next revision number.
+
+    If an earlier revision is still rolling out, it is marked as succeeded if its services have converged, and as
+    superseded otherwise."""
     history = tx.view.revisions(revision.stack)
     for earlier in history:
         if earlier.state == "deploying":
@@ -128,7 +130,9 @@ def unrecorded(builder: Builder, history: list[StackRevision], running: Revision
 
 
 def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
-    """Record the stack's running services as a revision, unless the newest revision already matches them."""
+    """Record the stack's current services as a new revision if they differ from the newest revision in its history.
+
+    See `unrecorded` for when that happens."""
     running = contents.snapshot(tx.view, stack)
     if unrecorded(builder, tx.view.revisions(stack), running):
         record(tx, builder, _revision_of_running(tx, stack, running), running)

@@ -1,4 +1,5 @@
-"""`x-pyswarm.pre_deploy`: which commands a deploy must run first, and the jobs that run them. Does no I/O."""
+"""Decides which `x-pyswarm.pre_deploy` commands must run before a deploy, and creates the jobs that run them. Does no
+I/O."""
 
 from __future__ import annotations
 
@@ -49,8 +50,9 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
     """Create the job that runs the revision's next `pre_deploy` command, and return the revision with that job
     recorded.
 
-    On a first deploy, a database migration needs its database, which does not exist yet. The service's missing
-    dependencies are therefore created too, except those that must wait for another `pre_deploy` command."""
+    The command belongs to a service whose dependencies may not exist yet. On a first deploy, for example, a migration
+    has no database. Missing dependencies are therefore created too, unless they must wait for another `pre_deploy`
+    command."""
     by_name = {spec.name: spec for spec in specs}
     service = by_name[revision.pre_deploy[0]]
     dependencies = _dependencies(by_name, service.name)
@@ -65,6 +67,6 @@ def start(tx: Transaction, revision: StackRevision, specs: Sequence[ServiceSpec]
 
 
 def remove(tx: Transaction, ids: Iterable[str]) -> None:
-    """Remove the services with these ids, which `start` created: a `pre_deploy` job or its dependencies."""
+    """Mark these services for removal. They are `pre_deploy` jobs, or dependencies that were created for such a job."""
     for service in filter(None, [tx.view.get(Service, id) for id in ids]):
         tx.put(replace(service, pending_delete=True))

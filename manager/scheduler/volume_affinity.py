@@ -54,23 +54,25 @@ class Homes:
         )
 
     def settle(self, task: Task) -> Sequence[Volume]:
-        """Return updated records for the task's volumes that have no home node yet, making the task's newly assigned
-        node their home."""
+        """Make the task's newly assigned node the home node (the node with the data) of its volumes that have none yet.
+        Returns the updated volume records."""
         records = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
         self._decided.update((record.spec.name, record) for record in records)
         return records
 
     def _bound(self, task: Task) -> Iterable[tuple[str, Mount]]:
-        """Yield the task's mounts of volumes that have a home node or will get one."""
+        """Yield (volume name, mount) for each of the task's volumes whose data is, or will be, tied to one node."""
         for mount in task.spec.container.mounts:
             name = volume_name(task, mount)
             if name and (task.slot_volumes or (task.slot and not is_unbound(self.record(name), mount))):
                 yield name, mount
 
     def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
-        """Return the record of the volume `name` as it should be now that the task has a node, or None if it needs no
-        change. Usually the task's node becomes the home node. If the tasks that write to the volume cannot share a
-        node, it is marked as per-node instead. A volume that no service writes to gets no home node."""
+        """Decide where the volume `name` keeps its data, now that `task` has been assigned to a node. Returns the
+        updated volume record, or None if nothing changes.
+
+        Usually the task's node becomes the volume's home node. If the tasks that write to the volume cannot all run on
+        one node, each node gets its own volume instead. A volume that no service writes to gets no home node."""
         known = self.record(name)
         if known is not None and known.node_id == task.node_id:
             return None
@@ -86,9 +88,11 @@ class Homes:
         return replace(record, node_id=task.node_id, anywhere=False)
 
     def _reader_may_set_home(self, task: Task, name: str) -> bool:
-        """Return whether the node of a task that only reads the volume may become the volume's home node. The reader
-        then need not move when a task that writes to the volume starts later. This is not allowed if other tasks that
-        mount the volume already have a node, or if the writers' placement constraints exclude this node."""
+        """Return whether a volume's data may be placed on the node of `task`, which mounts the volume read-only.
+
+        Placing it there means that `task` need not move when a writing task starts later. The result is False if the
+        placement constraints of a writing service exclude this node, or if another task that mounts the volume already
+        has a node."""
         view, node = self._view, self._view.get(Node, task.node_id)
         wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
         if node is None or not node_matches(wanted, node):
@@ -99,9 +103,8 @@ class Homes:
     def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
         """Return the spec for a new volume record called `name`.
 
-        If a volume record named `mount.source` exists, its spec is copied. That happens for per-slot volumes, where
-        each replica of a service gets its own volume, modelled on the one that the mount names. Otherwise the spec is
-        built from the mount's options."""
+        If each replica of a service gets its own volume, `name` differs from `mount.source`. The spec is then copied
+        from the volume `mount.source`. If no such volume exists, the spec is built from the mount's options."""
         model = self.record(mount.source)
         if model is None:
             driver = mount.volume_driver or Driver(name="local")
@@ -114,7 +117,8 @@ class Homes:
 
 
 def is_unbound(volume: Volume | None, mount: Mount) -> bool:
-    """Return whether tasks that mount the volume may run on any node, each using that node's own data."""
+    """Return whether tasks that mount this volume may run on any node. Each node then has its own instance of the
+    volume."""
     if volume is not None and volume.spec.per_node is not None:
         return volume.spec.per_node
     if ANONYMOUS in mount.volume_labels or (volume is not None and volume.scattered):
@@ -129,8 +133,10 @@ def in_final_sync(volume: Volume) -> bool:
 
 
 def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
-    """Return the pending reason for a task whose volume is on a node that cannot run the task. `node_id` is "" while
-    the volume is being moved."""
+    """Return the reason to show for a task that is pending because of its volume.
+
+    Either the volume's data is on the node `node_id`, which cannot run the task because of `refusal`, or the volume is
+    being moved and `node_id` is ""."""
     record = view.by_name(Volume, volume)
     if not node_id:
         restored = record is not None and record.move is not None and record.move.snapshot
@@ -148,10 +154,10 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
 
 
 def _rejoined_home(view: View, host: str, volume: str) -> str:
-    """Return `host` if a ready node with that host name reports having the volume, and otherwise "".
+    """Detect whether a lost node has probably rejoined the cluster under a new node id, still with the volume's data.
 
-    `host` is the host name of the lost node that had the volume's data. A match is probably the same machine, which has
-    joined the cluster again under a new node id."""
+    `host` is the lost node's host name. Returns `host` if a ready node with that name reports having the volume, and
+    otherwise ""."""
     nodes = (node for node in view.nodes() if node.description.hostname == host and view.is_ready(node.id))
     return host if any(volume in node.description.volumes for node in nodes) else ""
 
@@ -166,8 +172,10 @@ def _writes(spec: TaskSpec, name: str) -> bool:
 
 
 def spread_out(view: View, name: str, volume: Volume | None) -> bool:
-    """Return whether each node gets its own volume, because the tasks of a service that writes to it cannot share a
-    node."""
+    """Return whether every node needs its own instance of the volume `name`.
+
+    That is the case if a service writes to the volume and its tasks cannot all run on one node. If the volume's spec
+    sets `per_node` explicitly, the result is False."""
     explicit = volume is not None and volume.spec.per_node is not None
     return not explicit and any(map(_spread, writers(view, name)))
 
@@ -183,9 +191,10 @@ def _spread(service: Service) -> bool:
 
 
 def exclusive_volume(view: View, service: Service) -> str:
-    """Return the name of a volume that only one of the service's tasks may use at a time, or "" if there is none. That
-    is a per-slot volume, or a volume that a single-replica service writes to. The replicas of a larger service share
-    their volume anyway."""
+    """Return the name of a volume that only one of the service's tasks may use at a time, or "" if there is none.
+
+    A volume qualifies if the service has a single replica and writes to it, or if each replica has its own volume
+    (`volumes_per_slot`). A volume that several replicas already share does not qualify."""
     spec = service.spec
     if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
         return ""

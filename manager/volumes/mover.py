@@ -1,7 +1,8 @@
-"""Carries out volume moves: the leader directs the two agents to copy the data, and records their progress.
+"""Moves volumes between nodes: the leader tells the source and target agents to copy the data, and records their
+progress.
 
-`manager.orchestrator.volume_migration` decides the next phase. A newly elected leader resumes every move in the volume
-records, and repeats any interrupted transfer."""
+`manager.orchestrator.volume_migration` decides when a move enters its next phase. Progress is stored in the volume's
+record, so a newly elected leader resumes unfinished moves and repeats any interrupted transfer."""
 
 from __future__ import annotations
 
@@ -42,13 +43,13 @@ RETRY_DELAY = 2.0
 
 @dataclass(eq=False)
 class VolumeMover(VolumeWork):
-    """Copies moving volumes while this manager is the leader."""
+    """Transfers the data of volumes that are being moved to another node. Runs only on the leader."""
 
     _clearing: Background = field(init=False, default_factory=Background)
     """Background tasks that remove data which is no longer needed after a move."""
 
     async def run(self) -> None:
-        """Start the copies that are needed, initially and whenever a volume changes."""
+        """Start a transfer for each volume whose move has data to copy. Checks again whenever a volume changes."""
         self._controller.observe(self._observe)
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
             stack.push_async_callback(self._clearing.end)
@@ -104,8 +105,8 @@ class VolumeMover(VolumeWork):
             await asyncio.sleep(RETRY_DELAY)
 
     async def _run_phase(self, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Run the move's current phase and return the updated move. Returns it unchanged if the copy was
-        interrupted."""
+        """Run the current phase of a volume move, and return the updated `move`. If the data transfer is interrupted,
+        `move` is returned unchanged."""
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
             async with (
@@ -140,8 +141,10 @@ class VolumeMover(VolumeWork):
                 lock.release()
 
     async def _copy_live(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Run the first phase of a move, while the volume is still in use. The changes are sent repeatedly, until a
-        transfer is quick or no longer much quicker than the one before. For a restore, the backup is downloaded
+        """Run the first phase of a move: copy the volume's data while it is still in use.
+
+        The data is sent in passes, each with the changes since the previous one. Copying ends when a pass is short, or
+        takes more than half as long as the previous one. If the move restores a backup, the backup is downloaded
         instead."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # the new task will report the pull error
@@ -220,9 +223,11 @@ def to_copy(view: View) -> list[Volume]:
 
 
 def last_replica(view: View, volume: Volume) -> str:
-    """If the node that has the volume's live data is lost, return the id of the reachable node with the newest replica.
-    Otherwise return "". That replica may be the only copy of the data written since the last backup, so a restore from
-    the backup must not overwrite it."""
+    """Return the id of the reachable node with the volume's newest replica, if the node with the live data is lost.
+    Otherwise return "".
+
+    That replica may be the only copy of the data written since the last backup, so restoring the backup must not
+    overwrite it."""
     if view.is_ready(volume.node_id):
         return ""
     usable = (c for c in volume.copies if view.is_ready(c.node_id) and supports_blocks(view, c.node_id))

@@ -30,7 +30,8 @@ def mounted(task: Task) -> tuple[Mount, ...]:
 
 
 def renew(paths: Paths, tasks: Iterable[Task]) -> None:
-    """Remount the current socket in the tasks that still have an old one. Blocks for a few milliseconds."""
+    """Remount the Docker socket in containers that still see the socket file from before its server restarted. Blocks
+    for a few milliseconds."""
     own = paths.docker_socket
     if own is None:
         return

@@ -31,7 +31,8 @@ class MachineUsage:
         )
 
     def _cpu_ticks(self) -> tuple[int, int]:
-        """Return the busy and the total CPU time. proc(5): guest time is already part of user time."""
+        """Return the machine's busy and total CPU time, in ticks. The guest columns of /proc/stat are skipped, because
+        user time already includes them (see proc(5))."""
         with self._stat.open() as lines:
             ticks = [int(each) for each in next(lines).split()[1:9]]
         idle, iowait = ticks[3:5]

@@ -30,10 +30,10 @@ def is_from_registry(manifest: bytes) -> bool:
 
 
 def proven(digest: str, image_id: str, manifests: Mapping[str, bytes]) -> Mapping[str, bytes]:
-    """Return the entries of `manifests` which prove that `digest` refers to the image `image_id`: the manifest with
-    that digest, or the index with that digest together with its manifest for this image. Raises Invalid if there is no
-    such proof.
-    """
+    """Check that `digest` refers to the image `image_id`, and return the entries of `manifests` that prove it.
+
+    If `digest` names a manifest, the result is that manifest. If it names an index, the result is the index and the
+    image's manifest in it. Raises Invalid if `manifests` contains no such proof."""
     top = manifests.get(digest)
     if top is not None and image_id:
         if config_of(top) == image_id:

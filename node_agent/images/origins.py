@@ -40,7 +40,8 @@ class Origins:
         return self._known.get().get(image.id, {}).get(wanted.repository, image.digest)
 
     def note(self, image_id: str, repository: str, digest: str) -> None:
-        """Record a pull or a push, and forget images that have left the store."""
+        """Record the digest that an image has in `repository`, after a pull or push. Also drop the records of deleted
+        images."""
         known = {image.id for image in self._store.images()}
         found = {id: digests for id, digests in self._known.get().items() if id in known}
         found[image_id] = {**found.get(image_id, {}), repository: digest}

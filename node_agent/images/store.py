@@ -91,12 +91,11 @@ class ImageStore:
     """Read access to the image store in one root directory. Each file is parsed again only when it has changed."""
 
     def __init__(self, root: Path, kept: Path) -> None:
-        """Open the store in `root`.
+        """Open the image store in the directory `root`.
 
-        `kept` is a directory of additional manifests, such as those received from other nodes (see
-        `node_agent.images.transfer`). An image can also be found by the digests of these manifests. Each file name
-        there consists of the image's id and the manifest's digest.
-        """
+        `kept` is a separate directory for additional manifests, such as those received from other nodes (see
+        `node_agent.images.transfer`). An image can also be looked up by the digest of such a manifest. Each file is
+        named after the image's id and the manifest's digest."""
         self._kept = kept
         self._root = root
         self._images_file = root / "overlay-images" / "images.json"
@@ -154,7 +153,7 @@ class ImageStore:
     # ------------------------------------------------------------------------------ manifests
 
     def _kept_digests(self) -> Mapping[str, Sequence[str]]:
-        """Return the digests of the additional manifests, by image id."""
+        """Return the digests of the manifests that the method `keep` has saved, by image id."""
         found: dict[str, list[str]] = {}
         if self._kept.is_dir():
             for path in sorted(self._kept.iterdir()):
@@ -171,8 +170,8 @@ class ImageStore:
         return {digest: path.read_bytes() for digest, path in sorted(files.items()) if path.is_file()}
 
     def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
-        """Store additional manifests for an image, so that it is found by their digests. Also remove the stored
-        manifests of deleted images."""
+        """Save `manifests` for an image, so that the image can also be looked up by their digests. Also remove the
+        saved manifests of images that no longer exist."""
         self._kept.mkdir(mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
             path = self._kept_file(image_id, digest)

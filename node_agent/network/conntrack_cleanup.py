@@ -26,7 +26,7 @@ each time. For more addresses, all connections are fetched, at a cost that grows
 
 
 class TrackedConnections:
-    """One namespace's connection tracking table, and the raw sockets for resetting its clients."""
+    """One network namespace's conntrack table, together with raw sockets for sending TCP resets in that namespace."""
 
     def __init__(self) -> None:
         self.table = Conntrack()
@@ -39,7 +39,8 @@ class TrackedConnections:
 
 @dataclass(frozen=True, slots=True)
 class Plans:
-    """The plans of this node's networks and published ports, which determine where connections are routed."""
+    """The desired configuration of this node's networks and published ports. It determines where connections are
+    routed."""
 
     networks: Mapping[str, NetworkPlan] = field(default_factory=dict[str, NetworkPlan])
     ports: PortPlan = field(default_factory=PortPlan)
@@ -155,7 +156,7 @@ def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Con
 
 
 def _host_ports(ports: PortPlan) -> dict[int, str]:
-    """Return the UDP ports that are published on the host, each with its destinations."""
+    """Map each UDP port that is published on the host to a string that describes where its packets are forwarded."""
     found: dict[int, str] = {}
     for name in ("bound", "ports"):
         for key, value in sorted(ports.host.elements.get(name, {}).items()):

@@ -1,8 +1,10 @@
-"""Applies network plans to the kernel: links, forwarding entries and nftables rules.
+"""Configures this node's container networks in the kernel: links, forwarding entries and nftables rules.
 
-All calls block and run in worker threads. A lock serializes `change` and `repair`; tasks are attached concurrently with
-them. The fabric (the namespace that holds the overlay networks) survives an agent restart: the next agent reopens it,
-reads its state and continues from there."""
+The overlay networks live in a dedicated network namespace, called the fabric. It survives an agent restart: the new
+agent process reopens it, reads its state and continues from there.
+
+All calls block and run in worker threads. A lock serializes `change` and `repair`, but containers can be attached to
+their networks while either is running."""
 
 from __future__ import annotations
 
@@ -246,14 +248,15 @@ class Fabric:
         )
 
     def machine_subnets(self) -> tuple[str, ...]:
-        """Return the subnets that the host has routes to. An overlapping network would hide them from its tasks."""
+        """Return the subnets that the host has routes to. Containers cannot reach such a subnet if their own network
+        overlaps it."""
         return self._host.subnets()
 
     # ------------------------------------------------------------------------------------ networks, ports
 
     def matches(self, networks: Mapping[str, NetworkPlan], ports: PortPlan) -> bool:
-        """Return whether the kernel is known to match these plans already. Do not call this while `change` is
-        running."""
+        """Return whether this configuration of networks and ports is known to be applied in the kernel already. Do not
+        call this while `change` is running."""
         return self._in_sync and self._state == Plans(networks={"": self._local, **networks}, ports=ports)
 
     def change(
@@ -380,8 +383,8 @@ class Fabric:
         self._host.write(state.ports)
 
     def use_port(self, port: int) -> None:
-        """Switch the networks to another UDP port. They are cut off from other nodes until the next change or
-        repair."""
+        """Switch the overlay networks to another UDP port. This deletes their VXLAN devices, so they cannot reach other
+        nodes until the next call to `change` or `repair`."""
         with self._lock:
             self._port = port
             self.tunnel.use_port(port + 1)
@@ -394,7 +397,8 @@ class Fabric:
     # ------------------------------------------------------------------------------------------- repair
 
     def repair(self, veths: Mapping[str, int]) -> Sequence[str]:
-        """Read the kernel's state, correct any drift from the last plans, and return what was corrected."""
+        """Restore any kernel state that has drifted from the configuration last passed to `change`. Returns a
+        description of each correction."""
         with self._lock:
             if self._state is None:
                 return ()
@@ -611,7 +615,8 @@ class Fabric:
         return namespaces.run_in(path, reopen_if_complete)
 
     def adopt(self, path: Path) -> dns.Sockets:
-        """Open the resolver sockets of a running task that a previous agent attached."""
+        """Open the DNS resolver's sockets in the network namespace (`path`) of a task that kept running across an agent
+        restart."""
         return namespaces.run_in(path, dns.open_sockets)
 
 

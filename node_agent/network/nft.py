@@ -1,9 +1,8 @@
-"""The nftables rules of the host and the overlay namespace (the fabric), and an in-process binding to libnftables that
-loads them.
+"""Builds the nftables rules for the host and for the overlay networks' namespace (the fabric), and loads them.
 
-Each transaction is atomic. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16 ms for
-running `nft`. A context opens its socket in the namespace of the thread that creates it, and is then used by one thread
-at a time."""
+Each change is one atomic transaction. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16
+ms for running `nft`. A libnftables context works in the network namespace of the thread that created it, and is used by
+one thread at a time."""
 
 from __future__ import annotations
 
@@ -218,8 +217,10 @@ table ip {table} {{
 
 
 def host6_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
-    """Return the static part of the host's IPv6 table. The kernel does not forward IPv6 from loopback or link-local
-    addresses, so `relay` proxies those clients."""
+    """Return the static part of the host's IPv6 nftables table.
+
+    The table does not handle clients with a loopback or link-local address, because the kernel does not forward their
+    packets. The userland proxy in `node_agent.network.relay` serves them instead."""
     return f"""
 table ip6 {table} {{
   map ports {{ type inet_proto . inet_service : ipv6_addr . inet_service; }}

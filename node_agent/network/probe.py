@@ -68,7 +68,9 @@ class ProbeResult:
 def probe(
     path: Path, local: LocalEndpoint, peers: Sequence[Peer], seconds: float
 ) -> Mapping[int, ProbeResult]:
-    """Run the probe and return the results by peer number. `path` holds the temporary namespace. Blocks."""
+    """Test VXLAN connectivity to `peers`, blocking for `seconds`, and return the results by peer number.
+
+    The test runs in a temporary network namespace, which is created at `path`."""
 
     def opened() -> tuple[netlink.Socket, socket.socket]:
         route = netlink.Socket()

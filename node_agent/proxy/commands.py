@@ -1,4 +1,4 @@
-"""Computes the runtime API commands that take a running HAProxy from one layout to the next. Does no I/O."""
+"""Computes the runtime API commands that update a running HAProxy's servers, routes and certificates. Does no I/O."""
 
 from __future__ import annotations
 
@@ -24,13 +24,11 @@ class Command(NamedTuple):
 
 
 def commands(old: Layout, new: Layout) -> list[Command]:
-    """Return the runtime API commands that change a running HAProxy from the layout (backends, routes and
-    certificates) `old` to `new`.
+    """Return the runtime API commands that change a running HAProxy's configuration from `old` to `new`.
 
     New certificates and servers are added before the routes change, and old ones are removed afterwards, so that no
-    request fails in between. The commands cannot add backends, so `new` must reuse those of `old`, as
-    `layout.refitted` arranges.
-    """
+    request fails in between. The commands cannot add backends, so `new` must reuse the backends of `old`. Use
+    `layout.refitted` to ensure that."""
     slots = [each for pair in zip(old.backends, new.backends, strict=True) for each in _changed_slots(*pair)]
     old_maps, new_maps = old.maps(), new.maps()
     return [

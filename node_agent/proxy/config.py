@@ -1,4 +1,4 @@
-"""Renders a layout as HAProxy's configuration files, for versions 2.6 to 3.0. Does no I/O.
+"""Generates the configuration files for HAProxy 2.6 to 3.0 from backends, routes and certificates. Does no I/O.
 
 File names are relative to the proxy's directory, in which HAProxy is started. The configuration enables HTTP/2 over TLS
 and the access log, and gives WebSocket connections a long idle timeout."""

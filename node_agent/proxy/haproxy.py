@@ -36,7 +36,7 @@ class HAProxy:
     """The HAProxy processes of one agent."""
 
     def __init__(self, directory: Path, access_log: Path, http_port: int, https_port: int) -> None:
-        """Private keys are written to `directory`, so it must be on a tmpfs."""
+        """Manage the HAProxy whose files are in `directory`. That must be on a tmpfs, because it holds private keys."""
         self._directory = directory
         self._access_log = access_log
         self.http_port, self.https_port = http_port, https_port
@@ -72,7 +72,7 @@ class HAProxy:
         return set(map(int, read_text(self._file(self._generation, "ports")).split())) if self.pid else set()
 
     def held_ports(self) -> set[int]:
-        """Return the HTTP or HTTPS port, or both, if another program listens there."""
+        """Return those of the proxy's two ports (HTTP and HTTPS) that another program is already using."""
         return {port for port in {self.http_port, self.https_port} - self.ports() if _in_use(port)}
 
     def start(self, layout: Layout, held: Collection[int]) -> None:

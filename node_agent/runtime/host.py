@@ -1,5 +1,5 @@
-"""Reads the host features and agent privileges that affect a container's configuration, so that `oci_spec` stays
-pure."""
+"""Reads the host features and agent privileges that affect a container's configuration. Reading them here keeps the
+`oci_spec` package free of I/O."""
 
 from __future__ import annotations
 
@@ -64,10 +64,10 @@ def seccomp_machine() -> seccomp.Machine:
 
 
 def _runs_x32() -> bool:
-    """Return whether the kernel supports the x32 ABI, by calling its getpid(2).
+    """Return whether the kernel supports the x32 ABI, by trying the x32 version of getpid(2).
 
-    If the agent runs under a seccomp filter, the call could kill it, so support is then assumed.
-    """
+    A seccomp filter could kill the agent for making that call. If the agent runs under a filter, this returns True
+    without trying."""
     if "Seccomp:\t0" not in Path("/proc/self/status").read_text():
         return True
     return ctypes.CDLL(None).syscall(ctypes.c_long(0x40000000 | 39)) > 0

@@ -61,9 +61,10 @@ _ATTACH_TIMEOUT = 30.0
 
 
 class Conmon:
-    """Manages containers by task id. Owns `run/exits`, `run/runc`, `run/attach` and each task's `bundle`.
+    """Runs containers with conmon, and identifies them by task id.
 
-    It can be created anywhere, but must be used and closed in one event loop. Closing it leaves the containers
+    It owns the directories `run/exits`, `run/runc` and `run/attach`, and each task's OCI bundle. An instance can be
+    created outside an event loop, but must then be used and closed in a single loop. Closing it leaves the containers
     running."""
 
     def __init__(
@@ -76,10 +77,11 @@ class Conmon:
         parallel: int = 0,
         clock: Clock | None = None,
     ) -> None:
-        """Create the runtime. `runtimes` maps the names of extra OCI runtimes to their programs; the known runtimes in
-        PATH are available anyway. `parallel` is how many containers are created at once (0 for twice the number of
-        CPUs). Raises MissingProgram if the runtime or conmon is not installed.
-        """
+        """Set up conmon with `runtime` as the default OCI runtime. Raises MissingProgram if either is not installed.
+
+        `runtimes` maps the names of additional OCI runtimes to their programs. Well-known ones such as crun need no
+        entry if they are in PATH. `parallel` limits how many containers are created at once; 0 means twice the number
+        of CPUs."""
         self._paths = paths
         self._clock = clock or SystemClock()
         self._conmon = host.program("conmon", "conmon", "it monitors containers")
@@ -105,7 +107,8 @@ class Conmon:
         return f"{self.layout.version}/{'systemd' if self.uses_systemd else 'cgroupfs'}"
 
     def close(self) -> None:
-        """Clear the cache and close all descriptors. Containers and their monitors keep running."""
+        """Drop the cached container objects and close their file descriptors. The containers and their conmon processes
+        keep running."""
         for container in self._containers.values():
             container.close()
             container.ended.cancel()
@@ -302,9 +305,8 @@ class Conmon:
         )
 
     async def busy(self, task_id: str) -> bool:
-        """Return whether a client may be waiting for a response: the container has a client connection or
-        serves UDP.
-        """
+        """Return whether a client may be waiting for a response from the container. That is assumed if the container
+        has an incoming TCP connection or listens on a UDP port."""
         container = self._require(task_id)
         return container.init is not None and connections.clients(container.pid)
 

@@ -40,9 +40,8 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class BuildCgroups:
-    """Creates one cgroup per build, as a sibling of the containers' cgroups and with the same cgroup driver. As
-    their sibling, a build gets the same CPU share as one container.
-    """
+    """Creates one cgroup per image build, using the same parent cgroup and cgroup driver as containers. A build
+    therefore gets the same CPU share as one container."""
 
     layout: CgroupLayout
     parent: str
@@ -50,7 +49,7 @@ class BuildCgroups:
 
     @contextlib.asynccontextmanager
     async def create(self, build_id: str, limits: Limits) -> AsyncGenerator[Sequence[str]]:
-        """Yield the prefix that runs a command in a new cgroup with these limits."""
+        """Yield the arguments to put in front of a command so that it runs in a new cgroup with these limits."""
         if self.systemd:
             yield self._scope_command(build_id, limits)
             return
@@ -114,7 +113,8 @@ def _write(path: Path, text: str) -> None:
 
 
 async def until_exceeded(limits: Limits, directory: Path, clock: Clock) -> str:
-    """Wait until the build has used up its time or the disk of `directory` is nearly full, and return that reason."""
+    """Wait until a build reaches its time limit or the disk that holds `directory` is nearly full. Returns a message
+    that says which happened."""
     end = clock.monotonic() + limits.seconds
     while clock.monotonic() < end:
         if shutil.disk_usage(directory).free < limits.disk_reserve:

@@ -63,9 +63,9 @@ class _MountPlan:
 
     @property
     def owner(self) -> str:
-        """The id under which the task is recorded as using its volumes and owning its anonymous volumes. This is the
-        standalone container's id if the task runs one, otherwise the task's own id.
-        """
+        """The id that is recorded as the user of the task's volumes, and as the owner of its anonymous volumes.
+
+        This is the task's id or, for a standalone (`docker run`) container, the container's id."""
         return self.task.layer or self.task.id
 
 
@@ -230,13 +230,12 @@ class TaskMounts:
         return BindMount(source=str(data), target=target, options=options)
 
     def _volume_to_create(self, work: _MountPlan, mount: Mount) -> tuple[LocalVolume, bool]:
-        """Return the volume to create for a mount, and a flag: whether to overwrite the driver options if this node
-        already has a volume of that name.
+        """Return (volume, overwrite) for a mount. `volume` is the volume to create. `overwrite` says whether to replace
+        the driver options if this node already has a volume of that name.
 
-        If the managers have a spec for the volume, the options come from that spec and the flag is true. Otherwise they
-        come from the mount, and the flag is true if the mount specifies any. Overwriting the options makes every node
-        mount the same storage.
-        """
+        If the managers have a spec for the volume, the options come from that spec and `overwrite` is true. Otherwise
+        they come from the mount, and `overwrite` is true if the mount specifies any. Replacing the options makes every
+        node mount the same storage."""
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver
         if known is not None:
@@ -260,8 +259,10 @@ class TaskMounts:
         )
 
     async def _fill_once(self, name: str, lower: Path, target: str) -> None:
-        """Copy the image's content into a volume; concurrent tasks wait for the same copy. Cancelling a task leaves the
-        copy running, because other tasks may need it and a thread cannot be stopped."""
+        """Copy the image's files at `target` into a new volume. Concurrent callers share one copy operation.
+
+        Cancelling a caller leaves the copy running, because other callers may need it and a thread cannot be stopped.
+        """
         if name not in self._filling.keys and not self._volumes.needs_filling(name):
             return
         try:
@@ -294,7 +295,8 @@ class TaskMounts:
                 )
 
     def _shared_memory(self, task: Task) -> BindMount:
-        """Mount a /dev/shm that other containers can share. One created by the runtime would be private."""
+        """Mount a tmpfs for the task's /dev/shm so that other containers can share it. If the OCI runtime created
+        /dev/shm, it would be private to the container."""
         mount_point = self._paths.shm(task.id)
         if not mounts.is_mount(mount_point):
             mount_point.mkdir(parents=True, exist_ok=True)

@@ -63,10 +63,9 @@ class VolumeMoves:
     def __init__(
         self, root: Path, users: Callable[[str], Sequence[str]], clock: Clock, trash: Trash | None = None
     ) -> None:
-        """Create the mover. `root` is the directory of the node's volumes.
+        """Set up transfers for the volumes in the directory `root`.
 
-        `users` returns the local tasks that use a volume.
-        """
+        `users` takes a volume's name, and returns the tasks on this node that use it."""
         self._root = root
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
@@ -85,9 +84,10 @@ class VolumeMoves:
         """The snapshots that are staged and ready to send, keyed by volume name and transfer number."""
 
     async def recover(self) -> None:
-        """Clean up after the previous agent process: complete any interrupted swap of a group of replicas
-        (see `settle_group`), and remove the leftovers of its transfers.
-        """
+        """Clean up after an agent restart.
+
+        If the previous agent process was interrupted while replacing the data of several volumes together
+        (`settle_group`), finish that operation. Also remove the files left over from unfinished transfers."""
         await asyncio.to_thread(self._recover)
 
     def _recover(self) -> None:
@@ -114,12 +114,12 @@ class VolumeMoves:
     async def snapshot(
         self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks], *, blocks: bool
     ) -> AsyncGenerator[float]:
-        """Take one consistent snapshot of several volumes, to be sent as the transfer `number`. Yields the seconds for
-        which their containers were paused.
+        """Take one consistent snapshot of several volumes, to send to another node. Yields the seconds for which their
+        containers were paused.
 
-        `since` maps each volume's name to the number of its previous transfer; only the changes since that transfer are
-        included. Inside the `async with` block, the caller sends each volume with the method `send`.
-        """
+        `number` is the id of the new transfer. `since` maps each volume's name to the id of its previous transfer; only
+        the changes since then are included. Inside the `async with` block, the caller sends each volume with the method
+        `send`."""
         requests = [
             PassRequest(sender=self._sender(name, blocks=blocks), number=number, since=known)
             for name, known in since.items()
@@ -146,13 +146,12 @@ class VolumeMoves:
         blocks: bool = False,
         staged: bool = False,
     ) -> AsyncGenerator[Piece]:
-        """Send the transfer `number` of a volume directly to the node `to`. If that node is unreachable, yield the data
-        in chunks instead, for the manager to relay.
+        """Send a volume's data directly to the node `to`. If that node is unreachable, yield the data in chunks
+        instead, for the manager to relay. `number` is the id of this transfer.
 
         With `staged`, the data comes from a snapshot that the method `snapshot` has already taken. With `freeze_hooks`,
         this call pauses the volume's containers and takes a snapshot itself. Otherwise the data is read from the live
-        volume. Raises NotFound.
-        """
+        volume. Raises NotFound if the volume is not on this node."""
         sender = self._sender(name, blocks=blocks)
         if not staged:
             hold = None if freeze_hooks is None else self.hold({name: freeze_hooks})
@@ -180,11 +179,10 @@ class VolumeMoves:
         return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
-        """Download a backup as the volume's incoming copy, which `settle` later swaps into place.
+        """Download a backup into a directory next to the volume's data. A later call to `settle` swaps it into place.
 
         `number` identifies the restore, so that a repeated request does not download the backup again. Returns the
-        backup's series, which identifies the volume that it was made from.
-        """
+        backup's series id, which all backups of the same volume share."""
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._receive_locks[repository.volume]:
@@ -206,7 +204,9 @@ class VolumeMoves:
     async def receive(
         self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = False
     ) -> None:
-        """Receive a full or incremental transfer. Raises Conflict if the previous one did not arrive completely."""
+        """Receive a volume's data from another node: all of it, or only the changes since the earlier transfer `since`.
+
+        Raises Conflict if that earlier transfer did not arrive completely."""
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 
@@ -220,9 +220,8 @@ class VolumeMoves:
         *,
         blocks: bool = False,
     ) -> None:
-        """Receive a volume transfer over a direct connection from `node`, or from the relayed `pieces` if
-        that node cannot connect.
-        """
+        """Receive a volume's data over a direct connection from `node`. If that node cannot connect, read the data from
+        `pieces`, which the manager relays."""
         assert self.direct is not None, "the agent is running"
         async with (
             self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
@@ -269,16 +268,17 @@ class VolumeMoves:
             home.rmdir()  # there was no volume
 
     def _incoming_directory(self, name: str) -> Path:
-        """Return the directory of the incoming copy: `arriving`, or the volume's data once it has been swapped in."""
+        """Return the directory that holds the data received for a volume. This is the staging directory `arriving`
+        until the data is swapped into place, and the volume's data directory afterwards."""
         arriving = self._root / name / "arriving"
         return arriving if arriving.exists() else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
-        """Return a digest of the volume's files, for comparing copies (see `copy.digest`).
+        """Return a digest of the volume's files, for comparing copies on different nodes (see `copy.digest`).
 
-        By default it covers the volume's current data. With `arriving` it covers the incoming copy instead. If `of` is
-        the number of a transfer, it covers the files as they were listed at the start of that transfer.
-        """
+        By default it covers the volume's current data. With `arriving`, it covers the data received from another node.
+        If `of` is the id of a transfer that this node sent, it covers the files as they were listed when that transfer
+        began."""
         if of:
             return await digest_of_list(
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)
@@ -288,12 +288,11 @@ class VolumeMoves:
         )
 
     async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Replace this node's data of the volume with the incoming copy.
+        """Replace the volume's data on this node with the copy that was received from another node or a backup.
 
-        `copied` is the snapshot time if the copy is a replica of a volume that lives on another node. Returns
-        the name of the volume in which the previous data was kept, or "". Raises Conflict while a task on
-        this node uses the volume.
-        """
+        If the copy is a replica of a volume that stays on another node, `copied` is the time of its snapshot. The
+        previous data may be saved as a separate volume; the result is that volume's name, or "". Raises Conflict while
+        a task on this node uses the volume."""
         if users := self._users(name):
             raise Conflict(
                 f"volume {name} is in use on this node by {', '.join(users)}, so its data cannot be replaced"
@@ -345,12 +344,11 @@ class VolumeMoves:
             _sync(self._root)
 
     def _swap(self, name: str, inode: int) -> str:
-        """Move the copy of a volume that this node received into place as the volume's data directory.
+        """Move a received copy of a volume into place as its data directory. Safe to repeat after an interruption.
 
-        `inode` is the inode of the copy's directory. It shows whether an interrupted earlier attempt already made the
-        swap. Such an attempt may also have left the volume's old data behind. If this call saves that data as a
-        separate volume, it returns the name of that volume, and otherwise "".
-        """
+        `inode` is the inode of the copy's directory, and shows whether an earlier attempt already made the swap. An
+        earlier attempt may also have left the volume's old data behind, which this call may save as a separate volume.
+        Returns the name of that volume, or ""."""
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
         if not arriving.exists():
@@ -392,11 +390,10 @@ class VolumeMoves:
         (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
 
     def _clear_replaced(self, name: str) -> str:
-        """Dispose of the volume's old data after an incoming copy has replaced it.
+        """Delete or preserve a volume's old data, after a copy from elsewhere has replaced it.
 
-        The old data is deleted if it is empty, or a replica that no task on this node wrote to. Otherwise it is kept as
-        a separate volume. Returns the name of that volume, or "".
-        """
+        The old data is deleted if it is empty, or if it is a replica that no task on this node wrote to. Otherwise it
+        is kept as a separate volume. Returns the name of that volume, or ""."""
         replaced = self._root / name / "replaced"
         if not replaced.exists():
             return ""
@@ -406,7 +403,7 @@ class VolumeMoves:
         return self._keep_as_volume(name, replaced)
 
     def _keep_as_volume(self, name: str, data: Path) -> str:
-        """Turn replaced data into a separate volume, and return its name."""
+        """Save a volume's old `data` as a new volume, `NAME.kept-TIMESTAMP`, and return that name."""
         now = datetime.fromtimestamp(self._clock.now(), UTC)
         kept = f"{name[:200]}.kept-{now:%Y%m%d-%H%M%S}"
         (self._root / kept).mkdir()

@@ -55,7 +55,8 @@ class StackSources(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Release(Message):
-    """A deploy's metadata for the stack's history, and its options for failure handling."""
+    """Options for a deploy: its description in the stack's history, its timeout, and whether a failure rolls it
+    back."""
 
     trigger: RevisionTrigger = "deploy"
     commit: str = ""

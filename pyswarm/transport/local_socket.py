@@ -83,9 +83,10 @@ class LocalSocket:
 
 
 async def _connected(inner: Path, uid: int) -> socket.socket:
-    """Connect to gRPC's socket `inner` from an address that contains `uid`, from which the function `account` later
-    identifies the user. The address is in the abstract namespace, so it leaves no file behind.
-    """
+    """Connect to the gRPC server's socket `inner` on behalf of the user `uid`.
+
+    The connection's source address contains `uid`, so that the function `account` can later identify the user. The
+    address is in the abstract namespace, so it leaves no file behind."""
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         connection.setblocking(False)
@@ -116,7 +117,8 @@ def account_of(uid: int) -> str:
 
 
 def listen(path: Path, group: int | None) -> socket.socket:
-    """Listen on a socket for root and the group. The group can traverse its directory but not list it."""
+    """Listen on a Unix socket at `path` that only root and members of `group` can use. Group members can traverse the
+    socket's directory, but not list it."""
     path.unlink(missing_ok=True)
     if group is not None:
         os.chown(path.parent, 0, group)

@@ -30,8 +30,8 @@ log = logging.getLogger(__name__)
 
 
 class Guard:
-    """Wraps the Control service with a per-method role check. The service itself checks the objects that a user reads
-    and writes."""
+    """Wraps the Control service, and checks that the user's role allows each method call. Access to individual objects
+    is checked by the Control service itself."""
 
     def __init__(self, control: Control, controller: Controller, clock: Clock) -> None:
         self._controller = controller

@@ -21,7 +21,10 @@ from pyswarm.images.references import parse
 
 
 def sandboxed(access: Access, view: View, command: NodeCommand, arguments: Mapping[str, Any]) -> NodeCommand:
-    """Return the command that runs this build in the user's sandbox. Raises PermissionDenied, or Invalid."""
+    """Authorize a stack operator's image build, and return the command changed so that it runs in a sandbox.
+
+    Raises PermissionDenied if the user may not run this build, and Invalid if the build context is not sent as an
+    archive."""
     if not access.stacks("operator"):
         raise PermissionDenied(
             f"{access.name} may not build images: this requires the admin role, or the operator role for a named stack"

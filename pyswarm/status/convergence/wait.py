@@ -56,7 +56,8 @@ class _Watched:
         self.changed = asyncio.Event()
 
     async def follow(self, client: Client) -> None:
-        """Apply events until an error occurs. Reconnect while a manager is restarting."""
+        """Keep this copy of the cluster's objects up to date from the event stream. Reconnects if the manager is
+        briefly unavailable, for example during a restart, and raises any other error."""
         failures = 0
         while True:
             try:
@@ -78,8 +79,8 @@ class _Watched:
             await asyncio.sleep(min(0.1 * failures, 1.0))
 
     def _keep_only(self, present: Collection[str]) -> None:
-        """Drop the objects that are not in `present` from the in-memory copy. They were removed while the event stream
-        was disconnected, so no event reports their removal."""
+        """Forget the cached services, nodes and tasks whose ids are not in `present`. They were removed while the event
+        stream was disconnected, so no event reports their removal."""
         for table in (self.known.services, self.known.nodes, *self.tasks.values()):
             for each in [each for each in table.values() if each.id not in present]:
                 self._apply(each, gone=True)
@@ -119,10 +120,10 @@ class View(Protocol):
 
 
 async def converged(client: Client, what: Wait, clock: Clock, view: View) -> None:
-    """Return when every service has converged and stayed so for its monitor period.
+    """Wait until every service has converged and stayed so for the `monitor` period of its update configuration.
 
-    Raises NotConverged if a service cannot converge (its update is paused or rolled back, or a task will not be
-    restarted), if none makes progress, or on timeout."""
+    Raises NotConverged on timeout, if no service makes progress, or if a service cannot converge. A service cannot
+    converge if its update is paused or rolled back, or if one of its tasks will not be restarted."""
     watched = _Watched(what.services)
     async with run_concurrently(watched.follow(client)) as (follower,):
         await _watch(client, what, clock, watched, view, follower)
@@ -175,7 +176,9 @@ async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
 def _monitor_time_left(
     watched: _Watched, found: Sequence[Progress], stable_since: dict[str, float], clock: Clock
 ) -> float:
-    """Return the seconds until every converged service has completed its monitor period; 0 if all have."""
+    """Return how many more seconds the converged services must keep running to count as stable; 0 if all are stable.
+
+    The required time is the `monitor` period in each service's update configuration."""
     longest = 0.0
     by_name = {service.spec.name: service for service in watched.known.services.values()}
     for each in found:
@@ -229,12 +232,13 @@ def reason_of(lag: Lagging) -> str:
 
 
 def notes(found: Sequence[Progress]) -> list[str]:
-    """Return the services' notes, each with the service's name."""
+    """Return the remarks on each service's progress, such as a skipped node, as `SERVICE: remark` lines."""
     return [f"{each.name}: {note}" for each in found for note in each.notes]
 
 
 def closing_lines(found: Sequence[Progress]) -> list[str]:
-    """Return the final lines to print: the notes, and that each service has converged."""
+    """Return the lines to print after a successful wait: any remarks on the services (such as a skipped node), then one
+    `converged` line per service."""
     return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]
 
 
