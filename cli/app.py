@@ -118,7 +118,8 @@ class App:
             raise Unavailable(reason) from None
 
     def _suggest_context(self) -> str:
-        """Return an error that points to `context use` if this user has stored contexts, and "" otherwise."""
+        """Return a connection error message that suggests `pyswarm context use`, or "" if the user has no stored
+        contexts."""
         from cli import context_store
 
         stored = context_store.names()[1:]
@@ -282,7 +283,8 @@ task_options = option_set(
 
 
 def _manager_error(config: NodeConfig) -> str:
-    """Return the error in the last line of the manager's log, or where to look for one."""
+    """Return the error message in the last line of the manager's log. If that line is not an error, return advice to
+    try again and check the log."""
     from pyswarm.host import daemons, startup
 
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)

@@ -1,4 +1,5 @@
-"""Resolves relative paths against the directory of the project or include that contains them."""
+"""Resolves the relative paths in Compose files. A path is relative to the project's directory or, in a file loaded by
+`include`, to the included project's directory."""
 
 from __future__ import annotations
 
@@ -29,9 +30,10 @@ def is_remote(context: str) -> bool:
 class Resolver:
     """Resolves the relative paths in one Compose file, whose directory is `base`.
 
-    By default, paths become absolute. If a `project` directory is given, they become relative to that directory
-    instead. `own` is true for one of the project's main files, as opposed to an included or extended file. If both
-    `project` and `own` are set, paths are left unchanged.
+    The result depends on `project`, the project's directory:
+    - Without `project`, paths become absolute.
+    - With it, paths in an included or extended file become relative to `project`.
+    - With it, paths in one of the project's main files (`own=True`) are left unchanged.
     """
 
     def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:

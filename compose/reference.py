@@ -38,8 +38,10 @@ def _below(shape: Shape[Any], path: str, trail: tuple[Shape[Any], ...]) -> Itera
 
 
 def table() -> str:
-    """Return a Markdown table of the attributes that differ from the specification, and the count of those that do
-    not."""
+    """Return a Markdown table of the Compose attributes that pyswarm does not support exactly as specified.
+
+    A sentence above the table says how many attributes do work as specified.
+    """
     rows = ["| attribute | in a stack |", "|---|---|"]
     plain = 0
     for path, _ in attributes():
@@ -66,14 +68,15 @@ def _parent_unsupported(path: str) -> bool:
 
 
 def written(document: str) -> str:
-    """Return the document with the table inserted between its markers."""
+    """Return the Markdown `document` with the generated table of Compose attributes between its `BEGIN` and `END`
+    markers."""
     head, _, rest = document.partition(BEGIN)
     _, _, tail = rest.partition(END)
     return f"{head}{BEGIN}\n\n{table()}\n\n{END}{tail}"
 
 
 def main(path: str) -> None:
-    """Write the table into the file."""
+    """Regenerate the table of Compose attributes in the Markdown file at `path`."""
     file = Path(path)
     file.write_text(written(file.read_text()))
 

@@ -30,8 +30,11 @@ B = TypeVar("B")
 if TYPE_CHECKING:
 
     class _Value(Generic[T]):
-        """Tells type checkers that a shape used as an attribute of a `compose.attributes.Part` is a value of type
-        `T`."""
+        """A base class that only type checkers see. It makes them treat a `Shape[T]` parser as a descriptor.
+
+        If a `compose.attributes.Part` class declares such a parser as an attribute, that attribute has type `T` on
+        instances.
+        """
 
         @overload
         def __get__(self, instance: None, owner: type[Any]) -> Self: ...
@@ -42,8 +45,8 @@ if TYPE_CHECKING:
 else:
 
     class _Value:
-        """The run-time version of `_Value`. Type checkers see a generic class of this name instead; this one accepts
-        `_Value[T]` and ignores `T`.
+        """A run-time stand-in for the generic `_Value` class that type checkers see. It accepts `_Value[T]` and ignores
+        `T`.
 
         Real generic classes would slow down the start of every command.
         """
@@ -88,7 +91,8 @@ def shown(value: object) -> str:
 
 
 def wrong_value(message: str, node: Node, path: str, report: Report) -> Node:
-    """Report an invalid value of the right type, naming the variables that produced it."""
+    """Report a value that has the right type but is invalid. If the value was interpolated from variables such as
+    `${PORT}`, the message names them."""
     if report.templates and "$" in node.text():
         return node
     via = f" (from {node.via})" if node.via else ""
@@ -435,8 +439,9 @@ class Obj(Shape[A]):
         deprecated: Mapping[str, str] | None = None,
         part: type[A] | None = None,
     ) -> None:
-        """Create the parser. `part` is the `compose.attributes.Part` subclass that declares the mapping, if
-        there is one.
+        """Create a parser for a mapping. `fields` has the parser for each key.
+
+        If the mapping is declared as a subclass of `compose.attributes.Part`, `part` is that class.
         """
         self.part = part
         self.fields = dict(fields)

@@ -28,8 +28,12 @@ async def serve(
     sockets: Mapping[str, socket.socket],
     extra_descriptors: Mapping[str, int] | None = None,
 ) -> None:
-    """Run `python -m MODULE ARGUMENTS... KIND=FD...` whenever a client connects, until cancelled. It inherits the
-    listening `sockets` and the descriptors in `extra_descriptors`."""
+    """Start the server `python -m MODULE ARGUMENTS...` whenever a client connects to one of `sockets`. Runs until
+    cancelled.
+
+    The server inherits the listening sockets and the file descriptors in `extra_descriptors`. Each is passed as a
+    further argument `KEY=FD`, where KEY is its key in the mapping.
+    """
     descriptors = {kind: listening.fileno() for kind, listening in sockets.items()} | dict(
         extra_descriptors or {}
     )

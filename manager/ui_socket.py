@@ -1,4 +1,4 @@
-"""The web UI's listening socket on a manager, which follows changes of the cluster's settings."""
+"""Keeps a manager listening on the web UI's address, and applies changes of that address in the cluster's settings."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ Settings = tuple[str, str, bytes]
 
 
 class WebUISocket:
-    """Listens for the web UI, and runs its server as a separate process while it has clients."""
+    """Holds the web UI's listening socket, and runs the web server as a separate process while clients are using it."""
 
     def __init__(self, config: NodeConfig, control: str, unseal: Callable[[bytes], bytes]) -> None:
-        """`control` is the gRPC address of this manager's control API."""
+        """Set up the listener without opening its socket yet. `control` is the gRPC address of this manager's control
+        API."""
         self._config = config
         self._control = control
         self._unseal = unseal

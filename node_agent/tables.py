@@ -28,7 +28,8 @@ NO_DOMAINS = ProxyTable(complete=True)
 
 
 class Tables:
-    """The node's complete, current network tables."""
+    """This node's copy of the routing data that the managers send: the members of each network, the routing mesh's
+    ports and the HTTP proxy's routes."""
 
     def __init__(self) -> None:
         self.networks: dict[str, NetworkTable] = {}
@@ -101,7 +102,8 @@ def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
 
 
 def changed_proxy_table(table: ProxyTable, change: ProxyTable) -> ProxyTable:
-    """Return the proxy's table with the change applied."""
+    """Apply an update from the managers to the HTTP proxy's table of services, certificates and ACME challenges.
+    Returns the new table."""
     if change.complete:
         return change
     return ProxyTable(
@@ -123,7 +125,7 @@ def _merged(
 
 
 def update(known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]) -> None:
-    """Apply a delta to a dictionary keyed by id."""
+    """Update `known` in place: add or replace the entries in `updates`, and delete the ids in `removed`."""
     known.update(updates)
     for id in removed:
         known.pop(id, None)
@@ -132,7 +134,8 @@ def update(known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]
 def changed_ingress(
     ports: Iterable[IngressPort], changes: Iterable[IngressChange]
 ) -> tuple[IngressPort, ...]:
-    """Return the port table with the ports of the changed services replaced."""
+    """Return the routing mesh's published ports with `changes` applied. Each change replaces all ports of one
+    service."""
     updates = {change.service_id: change.ports for change in changes}
     kept = [port for port in ports if port.service_id not in updates]
     return tuple(sorted((*kept, *(port for own in updates.values() for port in own)), key=ingress_order))

@@ -136,8 +136,11 @@ def today(name: str) -> str:
 
 
 class _AliasLoader:
-    """Loads a module by importing it under its new name. It does not subclass `importlib.abc`, which would add 10 ms to
-    every start and only provides defaults."""
+    """An import loader that loads a renamed module when it is imported under its old name.
+
+    It does not subclass `importlib.abc.Loader`, which only provides defaults. Importing `importlib.abc` would add 10 ms
+    to every start.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -97,7 +97,8 @@ class Mount(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FileReference(Message):
-    """A secret or config given to a container as a file on tmpfs, or as an environment variable's source."""
+    """A reference to a secret or config that a container receives, either as a file on tmpfs or as the value of an
+    environment variable."""
 
     source_id: str = ""
     """Id of the secret or config; resolved by the control API from `source_name` when empty."""
@@ -118,7 +119,8 @@ class Ulimit(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeviceMapping(Message):
-    """A device of the node, by path, or by CDI name (`vendor.com/class=name`) in `path_on_host`."""
+    """A host device to add to a container. `path_on_host` is either a path or a Container Device Interface (CDI) name,
+    such as `nvidia.com/gpu=0`."""
 
     path_on_host: str
     path_in_container: str = ""
@@ -158,7 +160,8 @@ class Hook(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerSpec(Message):
-    """What runs in a task: the Engine API's ContainerSpec, and the `docker run` fields Swarm leaves out."""
+    """The container that a task runs. It has the fields of the Engine API's ContainerSpec, plus the `docker run`
+    options that Swarm does not support."""
 
     image: str = ""
     """The image reference. It is pinned as `name:tag@sha256:...` once the control API or the client has resolved it."""
@@ -239,8 +242,11 @@ class ContainerSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GenericResource(Message):
-    """A generic resource, such as a GPU. A node offers a count (`value`) or a named unit (`string_value`); a task
-    requests a count of a kind."""
+    """A generic resource, such as a GPU, that a node offers or a task requests.
+
+    A node offers either a number of units (`value`) or one named unit (`string_value`). A task requests a number of
+    units of one `kind`.
+    """
 
     kind: str
     value: int = 0
@@ -377,7 +383,8 @@ OWN_NETWORKS = ("host", "none")
 
 
 def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
-    """Return a task's networks as users name them: `host` or `none` if it uses one, then the cluster networks."""
+    """Return the networks that a task is attached to. If its `network_mode` is `host` or `none`, that mode is listed
+    first, as if it were a network."""
     mode = task.container.network_mode
     own = (NetworkAttachmentSpec(target=mode),) if mode in OWN_NETWORKS else ()
     return (*own, *task.networks)
@@ -610,11 +617,13 @@ def domain_secrets(spec: ServiceSpec) -> list[str]:
 
 
 def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> ServiceSpec:
-    """Apply the default update order of a service that has domains (host names that the reverse proxy serves), and
-    return the new spec. That order is `start-first`, so that some task can always answer requests.
+    """Return the spec with the update order `start-first`, if the service has domains (host names that the reverse
+    proxy serves).
 
-    If `update` is true, the order is set in `spec.update`; if `rollback` is true, it is set in `spec.rollback`. A
-    service without domains, or with a writable volume or bind mount, is returned unchanged."""
+    This is the default for such services, so that some task can always answer requests. If `update` is true, the order
+    is set in `spec.update`; if `rollback` is true, it is set in `spec.rollback`. A service with a writable volume or
+    bind mount is returned unchanged.
+    """
     writes = any(mount.type != "tmpfs" and not mount.read_only for mount in spec.task.container.mounts)
     if not spec.domains or writes:
         return spec
@@ -696,7 +705,8 @@ class BackupSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSpec(Message):
-    """A named volume. Its data is on one home node, unless `per_node` gives each node its own volume."""
+    """A named volume. Its data is stored on one node, called its home node. With `per_node`, each node has its own
+    separate volume instead."""
 
     name: str = ""
     labels: StrMap = field(default_factory=_map)
@@ -850,8 +860,10 @@ DOCKER_MAX_DELAY = 60.0
 
 
 def docker_restart(policy: str, attempts: int = 0) -> RestartPolicy | None:
-    """Convert `docker run --restart` or Compose's `restart` (no, always, unless-stopped or on-failure) to a policy.
-    Returns None for any other value."""
+    """Convert the value of `docker run --restart` or of Compose's `restart` to a `RestartPolicy`.
+
+    Returns None unless the value is no, always, unless-stopped, on-failure or empty.
+    """
     if policy in ("", "no"):
         return RestartPolicy(condition="none")
     if policy not in ("always", "unless-stopped", "on-failure"):

@@ -47,7 +47,10 @@ def _references(call: Call) -> tuple[str, ...]:
 
 
 async def pull(call: Call) -> web.StreamResponse:
-    """Pull an image. The WebSocket gets the latest progress line as `step`, then `done`."""
+    """Pull an image on a node, reporting progress over a WebSocket.
+
+    The browser periodically receives `{"step": LATEST_PROGRESS_LINE}`, and finally a message with `"done": true`.
+    """
     request, node = PullImage(reference=_references(call)[0]), await call.get_object(Node)
     step = "Contacting the registry"
 

@@ -1,4 +1,4 @@
-"""Return one object with all its fields."""
+"""The web UI's route `GET /api/objects/{kind}/{id}`, which returns one cluster object with all its fields."""
 
 from __future__ import annotations
 

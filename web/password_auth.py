@@ -35,7 +35,10 @@ class PasswordAuth:
     kind: Literal["token", "password"] = "password"
 
     def __init__(self, client: Client, clock: Clock) -> None:
-        """`client` uses the manager's local socket, which trusts this process to name the user it acts for."""
+        """Set up password sign-in. `client` must be connected to the manager's local socket.
+
+        On that socket, the manager trusts the web server to state which user each request is made for.
+        """
         self._client = client
         self._clock = clock
         self._cache: dict[str, tuple[float, SignedIn]] = {}

@@ -1,4 +1,7 @@
-"""The `pyswarm compose` group, with Docker Compose's global options, and the commands that need no cluster."""
+"""Defines the `pyswarm compose` command group, which takes Docker Compose's global options.
+
+The subcommands that need no cluster are defined here too.
+"""
 
 from __future__ import annotations
 

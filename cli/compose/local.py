@@ -100,8 +100,11 @@ def select_services(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
 def localized(
     specs: StackSpecs, project: Project, node_id: str, images: Mapping[str, str] | None = None
 ) -> StackSpecs:
-    """Adapt a stack's specs to Docker Compose's rules, placed on the node `node_id`. `images` maps the name of each
-    image on the node to its id."""
+    """Adapt a stack's specs for `pyswarm compose`: they follow Docker Compose's rules, and run only on the node
+    `node_id`.
+
+    `images` maps the name of each image on that node to the image's id.
+    """
     services = tuple(_local(each, specs.stack, project, node_id, images or {}) for each in specs.services)
     return replace(specs, services=services)
 
@@ -179,7 +182,7 @@ def _mode(spec: ServiceSpec) -> ServiceMode:
 
 
 def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
-    """Return the specs with the replica counts from `--scale`. Raises NotFound."""
+    """Return the specs with the replica counts from `--scale`. Raises NotFound if `counts` names an unknown service."""
     names = {spec.name for spec in specs.services}
     for name in counts:
         if f"{specs.stack}_{name}" not in names:

@@ -54,7 +54,10 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
 
 
 def format_report(report: Report) -> Iterable[str]:
-    """Yield the lines of a report. With several headings, the last line has the total. Does no I/O."""
+    """Yield the printable lines of a `pyswarm doctor` report: each section's name, followed by its problems.
+
+    A report with several sections ends with the total number of problems. Does no I/O.
+    """
     for name, findings in report.items():
         yield f"{name}: {_problems(len(findings))}"
         yield from map(format_finding, findings)

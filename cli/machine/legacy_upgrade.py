@@ -48,7 +48,8 @@ _RELEASE_POLLS = 150
 
 
 async def prepare(client: Client, node: Node, files: Iterable[Path], timeout: float) -> None:
-    """Send the packages to the node. Raises Invalid if they cannot be installed there."""
+    """Send the upgrade's package `files` to the node, as a container image. Raises Invalid if they cannot be installed
+    there."""
     await clean(client, node)
     with tempfile.TemporaryDirectory() as scratch:
         architecture = node.description.platform.architecture
@@ -59,12 +60,13 @@ async def prepare(client: Client, node: Node, files: Iterable[Path], timeout: fl
 
 
 async def begin(client: Client, node: Node, timeout: float) -> None:
-    """Start the upgrade of a node that was prepared."""
+    """Start upgrading a node, using the packages that `prepare` has sent to it."""
     await _run(client, node, "begin", timeout)
 
 
 async def clean(client: Client, node: Node) -> None:
-    """Remove the container's image from the node, if it is there and the node answers."""
+    """Remove the upgrade container's image from the node. Errors, such as a missing image or an unreachable node, are
+    ignored."""
     with contextlib.suppress(PyswarmError):
         for _ in range(_RELEASE_POLLS):
             with contextlib.suppress(Conflict):
@@ -133,7 +135,10 @@ def _spec(node: Node, verb: str, timeout: float) -> ServiceSpec:
 
 
 async def _run(client: Client, node: Node, verb: str, timeout: float) -> None:
-    """Run the container on the node until it exits. Raises Invalid with its output if it fails."""
+    """Run the upgrade container on the node with the command `verb` ("check" or "begin"), and wait until it exits.
+
+    Raises Invalid with the container's output if it fails.
+    """
     service = cast("Service", await client.create(_spec(node, verb, timeout), resolve_image="never"))
     try:
         async with asyncio.timeout(2 * timeout):

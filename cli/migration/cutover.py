@@ -52,8 +52,10 @@ class _Pair(TypedDict):
 
 
 class _FirstHealthy:
-    """Records in `since` the time at which all services became healthy. It is passed to `converged` as the progress
-    display, in order to receive the status updates, but it prints nothing.
+    """Records the time at which all services became healthy, in the attribute `since`.
+
+    It has the interface of a progress display, so that the function `converged` sends it status updates. It prints
+    nothing.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -187,13 +189,14 @@ class Cutover:
         )
 
     async def _discard_copies(self) -> None:
-        """Delete the incomplete copies in pyswarm's directory."""
+        """Delete the unfinished copies of Docker's volumes that this migration has made on the pyswarm nodes."""
         for volume in self._volumes:
             with suppress(PyswarmError):
                 await self._send_command(volume, ask.DiscardVolume(name=volume.name))
 
     async def _install_copies(self) -> None:
-        """Turn the finished copies into pyswarm volumes. The node that holds a copy becomes the volume's home node."""
+        """Turn the finished copies of Docker's volumes into pyswarm volumes. Each volume stays on the node that has its
+        copy."""
         known = {volume.spec.name: volume for volume in await self._client.volumes()}
 
         async def install(volume: VolumeCopy) -> None:
@@ -231,7 +234,7 @@ class Cutover:
         return {task.id: task.service_name for task in tasks if running(task)}
 
     async def _revert_after_failure(self, cause: Exception) -> PyswarmError:
-        """Return to Docker after a failure, and return the error to raise."""
+        """Move the stacks back to Docker after a failed migration. Returns the error that the caller should raise."""
         self._report(f"{self._names} cannot be migrated: {cause}\nReturning to Docker")
         try:
             try:
@@ -280,10 +283,10 @@ class Cutover:
         self._report(f"Docker runs {self._names} again")
 
     async def _prepare_return(self, *, copy_back: bool) -> Sequence[VolumeCopy]:
-        """Check that Docker can run the migrated stacks again.
+        """Prepare to reverse a migration: check that Docker can run the stacks again.
 
-        With `copy_back`, also copy the volumes that changed since the migration to Docker, while pyswarm still runs the
-        stacks. Returns the volumes that were copied.
+        With `copy_back`, volumes that have changed since the migration are also copied back to Docker, while pyswarm
+        still runs the stacks. Returns the volumes that were copied.
         """
         try:
             removed, restarted = await self._docker.survey()
@@ -356,8 +359,11 @@ class Cutover:
     async def _copy_out(
         self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
     ) -> Spare:
-        """Like `_copy_in`, but copy from pyswarm into a spare: a new Docker volume that is later swapped with the
-        original."""
+        """Run one pass of copying a volume from pyswarm back to Docker.
+
+        The data goes into a new Docker volume (the spare), which is later swapped with Docker's original volume.
+        `number` identifies this pass. If `since` names an earlier pass, only the changes made after it are copied.
+        """
         name = volume.docker_name + self._record.suffix
         request = ask.ExportDockerVolume(
             **self._pair(volume), spare=name, number=number, since=since, final=final
@@ -365,11 +371,10 @@ class Cutover:
         return Spare(volume=volume, name=name, inode=await self._send_command(volume, request))
 
     async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
-        """When a migration is reverted, do the final copy of each changed pyswarm volume into a spare: a new Docker
-        volume that is later swapped with Docker's original.
+        """Run the final pass of copying each changed pyswarm volume back to Docker, when a migration is reversed.
 
-        The volumes in `copied` were already copied while the stacks were running, so only their latest changes are
-        sent.
+        Each copy goes into a new Docker volume (a spare), which is later swapped with Docker's original volume. The
+        volumes in `copied` were already copied while the stacks were running, so only their latest changes are sent.
         """
         changed = [
             *copied,
@@ -401,7 +406,8 @@ class Cutover:
             )
 
     async def _report_discarded(self) -> None:
-        """Warn of the volumes whose changes Docker will not get."""
+        """Warn about each volume that has changed in pyswarm, when the stacks return to Docker without copying their
+        data back."""
         for volume in self._volumes:
             try:
                 if not await self._changed_volumes([volume]):
@@ -447,7 +453,10 @@ def _label(stack: Stack) -> list[tuple[str, str]]:
 
 
 def _plan_invariants(group: Group) -> object:
-    """Return the parts of a plan that must not change during the copy, because the copies or `--back` rely on them."""
+    """Return the parts of a migration plan that must stay the same while the volumes are being copied.
+
+    The copies depend on these parts, and so does reversing the migration with `--back`.
+    """
     return [
         (
             (stack.services, stack.volumes, stack.held, stack.blockers, stack.compose_file),

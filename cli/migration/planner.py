@@ -88,7 +88,10 @@ def _projects(inventory: Inventory) -> dict[str, list[Json]]:
 
 
 def _with_checks(stack: Stack, group: Group, inventory: Inventory, target: Target) -> Stack:
-    """Add the blockers and notes that depend on other stacks, on other containers and on the pyswarm cluster."""
+    """Return the stack with added blockers (reasons why it cannot be migrated) and notes for the user.
+
+    These checks look beyond the stack itself: at other stacks, at other containers and at the pyswarm cluster.
+    """
     blockers, notes = list(stack.blockers), list(stack.notes)
     if sum(each.name == stack.name for each in group) > 1:
         blockers.append(f"Docker has several stacks, services or projects named {stack.name}: rename one")
@@ -183,7 +186,10 @@ def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
 
 
 async def validated(client: Client, group: Group, inventory: Inventory) -> Group:
-    """Add the reasons for which the managers would refuse a stack, such as a port that is already published."""
+    """Check each stack of the group with a dry-run deploy, and return the group with any errors recorded.
+
+    An error, such as a port that is already published, blocks that stack's migration.
+    """
     networks = {network.spec.name for network in await client.networks()}
     checked: list[Stack] = []
     for stack in group:

@@ -22,14 +22,19 @@ from pyswarm.errors import Invalid
 
 
 class Wheels:
-    """This machine's pyswarm and its dependencies. Each wheel is packed once, into `scratch`."""
+    """Packs the locally installed pyswarm and its dependencies as wheels. Each is packed only once, into the directory
+    `scratch`."""
 
     def __init__(self, scratch: Path) -> None:
         self._scratch = scratch
         self._packed: dict[str, Path] = {}
 
     def files_for(self, facts: Facts) -> dict[str, bytes]:
-        """Return the wheels for a server, and `constraints.txt`. Raises Invalid if pyswarm cannot be packed."""
+        """Return the files that pip needs to install pyswarm on the server that `facts` describes, keyed by file name.
+
+        The result has the wheels, and a `constraints.txt` that pins the dependencies' versions. Raises Invalid if
+        pyswarm cannot be packed.
+        """
         try:
             if "pyswarm" not in self._packed:
                 self._packed["pyswarm"] = packing.own_wheel(self._scratch)
@@ -77,7 +82,10 @@ def fits(tag: str, facts: Facts) -> bool:
 
 
 def archive(wheels: Mapping[str, bytes], rules: Sequence[Rule]) -> bytes:
-    """Return the tar archive that `provision` in `server.sh` reads."""
+    """Return the tar archive for installing pyswarm on a server: the wheels, helper scripts and firewall rules.
+
+    On the server, the shell function `provision` in `server.sh` reads it.
+    """
     files = {
         **wheels,
         "install-deps.sh": setup.PROGRAM.read_bytes(),

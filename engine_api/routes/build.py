@@ -86,8 +86,10 @@ async def build(call: Call) -> web.StreamResponse:
 
 
 async def _with_cache(call: Call, request: BuildImage) -> BuildImage:
-    """Disable the cache if none of the `cache_from` images is present, since Docker would take cached steps only from
-    them."""
+    """Return the build request with caching disabled if it lists `cache_from` images and none of them exists locally.
+
+    This matches Docker, which takes cached steps only from the listed images.
+    """
     if not request.cache_from or any("=" in name for name in request.cache_from):
         return request
     for name in request.cache_from:

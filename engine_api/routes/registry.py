@@ -1,4 +1,5 @@
-"""Pull, push and login: registry operations, with Docker's progress lines."""
+"""The Engine API's routes for registry operations, such as pull, push and login. Progress is streamed in Docker's
+format."""
 
 from __future__ import annotations
 

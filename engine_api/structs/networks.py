@@ -108,7 +108,11 @@ def network_services(
 
 
 def _pools(obj: Network) -> Sequence[IpamPool]:
-    """Return the allocated pools merged with their requested settings or, before allocation, the requested pools."""
+    """Return the IP address pools to show for a network.
+
+    Until subnets are allocated, these are the pools in the network's spec. Afterwards, the allocated subnets and
+    gateways are merged into them.
+    """
     if not obj.pools:
         return obj.spec.ipam
     if (

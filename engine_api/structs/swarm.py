@@ -122,11 +122,12 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
 
 
 def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
-    """Return the cluster-related fields of the response to `GET /info`. `own` is the node of the manager that supplied
-    `found`.
+    """Return the cluster-related fields of the response to `GET /info`.
 
-    `state` is the value for Docker's `LocalNodeState` field. On a machine that cannot reach a manager, callers pass
-    "inactive", "locked" or, if the machine is a worker, "active"."""
+    `found` is a manager's description of the cluster, and `own` is that manager's node. `state` is the value for
+    Docker's `LocalNodeState` field. If this machine cannot reach a manager, `state` is "inactive" or "locked", or
+    "active" on a worker.
+    """
     description = own.description if own else NodeDescription()
     swarm = Struct(
         {
@@ -218,8 +219,10 @@ def _raft(body: Json, old: RaftSettings) -> RaftSettings:
 
 
 def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
-    """Parse the body of `POST /swarm/init` into the spec that replaces the cluster's current one (`present`), for a
-    node that starts a new swarm after `docker swarm leave`. Raises Invalid."""
+    """Parse the body of `POST /swarm/init` into a new cluster spec. Raises Invalid.
+
+    This is used when a node starts a new swarm after `docker swarm leave`. `present` is the spec that will be replaced.
+    """
     request = as_object(body, "body")
     spec = as_object(request.get("Spec"), "Spec")
     pools = as_texts(request.get("DefaultAddrPool"), "DefaultAddrPool")
@@ -270,7 +273,7 @@ def unlock_key(body: object) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Credentials for a registry, which is named as in Docker's configuration files."""
+    """Credentials for a registry. `server` names the registry in the form that Docker's configuration files use."""
 
     server: str
     name: str

@@ -68,7 +68,10 @@ def claims_of(obj: Object | None) -> _Claims:
 
 
 class Ledger:
-    """The allocation cache. Call `sync` with the current view before reading it."""
+    """A cache of which object owns each IP address, published port and VXLAN id.
+
+    Before reading it, call `sync` with the current cluster state.
+    """
 
     def __init__(self) -> None:
         self._view: View | None = None
@@ -214,7 +217,7 @@ class Ledger:
         return None
 
     def free_address(self, network_id: str, pool: Range) -> int | None:
-        """Return the next free address of the pool, round-robin, or None if it is full."""
+        """Return the pool's next free address in round-robin order, or None if all of its addresses are in use."""
         used = self._addresses.setdefault(network_id, {})
         first, last = pool.dynamic_first, pool.dynamic_last
         cursor = self._cursor(network_id, pool, used)
@@ -235,8 +238,10 @@ class Ledger:
         return cursor if cursor <= pool.dynamic_last else pool.dynamic_first
 
     def hold(self, network_id: str, number: int, owner: Owner) -> None:
-        """Reserve the address for `owner`, until `assume` records the owner's claims or `release` releases the
-        address."""
+        """Temporarily reserve the IP address `number` (as an integer) for `owner`.
+
+        The reservation ends when `release` cancels it, or when `assume` records all of the owner's addresses.
+        """
         self._addresses.setdefault(network_id, {})[number] = owner
         self._held.setdefault(owner, []).append((network_id, number))
 

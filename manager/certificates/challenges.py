@@ -47,7 +47,10 @@ def one_line(text: str) -> str:
 
 
 def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:
-    """Return how control of the host is proved. Raises AttemptFailed for a wildcard without a DNS command."""
+    """Choose the ACME challenge type for a host: `http-01` or `dns-01`.
+
+    Raises AttemptFailed if the host is a wildcard and `settings` has no command for publishing DNS records.
+    """
     wildcard = host.startswith("*.")
     if wildcard and not settings.dns_command:
         raise AttemptFailed(reason(Code.WILDCARD_NEEDS_DNS))

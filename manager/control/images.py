@@ -1,5 +1,5 @@
-"""Resolves services' images: their credentials for registry authentication, the digests that their tags point to
-(digest pinning), and whether they exist."""
+"""Looks up the images of services. It finds their registry credentials, pins their tags to digests, and checks that the
+images exist."""
 
 from __future__ import annotations
 
@@ -85,9 +85,11 @@ class Images:
         return results, warnings
 
     async def newest(self, spec: ServiceSpec) -> ServiceSpec:
-        """Return the spec pinned to the digest that its image's tag has in the registry now. Raises the registry's
-        error if it does not respond; a node's local image is no fallback, because it may be older than the running
-        image."""
+        """Return the spec with its image pinned to the digest that the image's tag currently points to in the registry.
+
+        Raises an error if the registry does not respond. It does not fall back to a node's local image, which may be
+        older than the one that the service is running.
+        """
         answer = await self._resolve(spec.task.container.image.partition("@")[0], spec.task.registry_auth)
         if isinstance(answer, PyswarmError):
             raise answer
@@ -122,9 +124,11 @@ class Images:
             )
 
     async def _found_on_any_node(self, key: Key, node_ids: Sequence[str]) -> bool:
-        """Return whether any ready node has the image locally, or one of the nodes `node_ids` (which run the service)
-        finds it in the registry. This is the fallback after the image lookup on the leader's node has failed, since
-        that node may be the only one that cannot reach the registry."""
+        """Return whether any node can find an image, after the lookup on the leader's node has failed.
+
+        The leader's node may be the only one that cannot reach the registry. So the nodes `node_ids`, which run the
+        service, try the registry too. In addition, every ready node checks its local images.
+        """
         image, auth = key
         nodes = await self._controller.read(_ready)
         answers = await asyncio.gather(
@@ -148,11 +152,14 @@ class Images:
         return await self._ask_node("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
     async def _builds(self, image: str) -> list[Resolved]:
-        """Ask each manager's node whether it has built an image of this name, and return the answers of those that
-        have. Any of them may have, because a build runs on whichever manager the user is connected to.
+        """Find the images with this name that were built on the managers' nodes. Returns an answer from each node that
+        has such an image.
+
+        All managers are asked, because a build runs on whichever manager the user is connected to.
 
         Returns [] if there is only one manager. That manager is the leader, and the caller (`_resolve`) asks the
-        leader's node anyway."""
+        leader's node anyway.
+        """
 
         def managers(view: View) -> list[str]:
             return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
@@ -237,9 +244,11 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
 
 
 def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
-    """Return the spec with `built_image` set if its image is one of the images that this deploy has `built`. That field
-    records that no registry has the image. It is not set if the image's name includes a registry or a namespace,
-    because such an image may have been pushed."""
+    """Return the spec with `built_image` set, if its image is among those that this deploy has `built`.
+
+    `built_image` records that no registry has the image. So it is not set for a name with a registry or namespace, such
+    as `acme/web`, because that image may have been pushed.
+    """
     image = spec.task.container.image
     return (
         replace(spec, task=replace(spec.task, built_image=image))
@@ -260,9 +269,11 @@ def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
 
 
 def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
-    """Return the spec with its image's supported platforms set to `names` (such as "linux/amd64"). If the existing
-    `service` already uses the same image, `names` is ignored: the platforms and the `built_image` field are copied from
-    that service."""
+    """Return the spec with its image's supported platforms set to `names`, such as "linux/amd64".
+
+    `service` is the service as currently deployed, if any. If it already uses the same image, `names` is ignored, and
+    the platforms and the `built_image` field are copied from `service`.
+    """
     built = spec.task.built_image
     if service is not None and service.spec.task.container.image == spec.task.container.image:
         platforms, built = service.spec.task.placement.image_platforms, service.spec.task.built_image

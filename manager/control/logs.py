@@ -99,7 +99,7 @@ class Source:
 
     @property
     def _depth(self) -> int:
-        """The number of messages buffered for a slow reader."""
+        """The maximum number of log messages to buffer for a client that reads slowly."""
         return MAX_QUEUED_BATCHES if self.request.batches else MAX_QUEUED_LINES
 
     async def once(self) -> AsyncGenerator[LogMessage]:

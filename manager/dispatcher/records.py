@@ -1,4 +1,4 @@
-"""The changes to node and task records that follow from agents' registrations, reports and missed heartbeats."""
+"""Updates the stored node and task records when an agent registers, reports a status or misses its heartbeats."""
 
 from __future__ import annotations
 
@@ -55,7 +55,10 @@ def update_description(tx: Transaction, description: NodeDescription, peer: Peer
 
 
 def _manager_status(node: Node, request: SessionRequest) -> ManagerStatus | None:
-    """Return the node's manager status, with the addresses that a manager's agent has reported."""
+    """Return the node's `ManagerStatus`, updated with the API and join addresses that its agent sent in `request`.
+
+    For a worker, or if the agent sent no API address, the status is returned unchanged.
+    """
     if node.spec.role != "manager" or not request.api_addr:
         return node.manager_status
     return replace(node.manager_status or ManagerStatus(), addr=request.join_addr, api=request.api_addr)

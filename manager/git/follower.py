@@ -111,7 +111,11 @@ class GitFollower:
 
     @asynccontextmanager
     async def opened(self, source: GitSource) -> AsyncGenerator[Remote]:
-        """Open the repository with its credentials, if the user who connected it may still use them."""
+        """Yield a `Remote` for accessing a stack's git repository with its credentials.
+
+        Raises an error if the user who configured the repository may no longer deploy the stack or use those
+        credentials.
+        """
         secret = await self._controller.read(
             lambda view: sources.credentials(view, self._builder, source, self._clock.now())
         )
@@ -234,13 +238,16 @@ class GitFollower:
 
 
 def _connection(source: GitSource) -> object:
-    """Return the settings that a running check depends on. The check is cancelled when they change."""
+    """Return the settings that a poll of the git repository depends on. A running poll is cancelled if these settings
+    change."""
     return source.settings, source.author_id, source.inputs, source.paused
 
 
 def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
-    """Return the connection settings (see `_connection`) of each stack that has a repository, and the names of the
-    stacks whose repository may be polled now."""
+    """Return two things about the stacks that are deployed from git:
+    - For each stack, the settings that a poll of its repository depends on.
+    - The names of the stacks whose repository may be polled now.
+    """
     found = list(view.all(GitSource))
     return {each.id: _connection(each) for each in found}, {s.id for s in found if sources.may_start(view, s)}
 
@@ -248,17 +255,20 @@ def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
 def _start_attempt(commit: str, source: GitSource, tx: Transaction) -> GitSource:
     """Return the stack's `GitSource` record, marked as starting a deploy of `commit`, which has just been fetched.
 
-    The record is marked as idle instead if that commit was already deployed, or automatic deploys were paused, while
-    the fetch ran. A deploy that a user has explicitly requested starts in any case."""
+    During the fetch, the commit may have been deployed already, or automatic deploys may have been paused. The record
+    is then marked as idle instead, unless a user has explicitly requested this deploy.
+    """
     if not source.requested and (commit == source.commit or not sources.following(source)):
         return sources.idle(source)
     return replace(source, attempt=tx.view.new_id(), preparing=commit)
 
 
 def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
-    """Return the stack's `GitSource` record with the error of a failed poll of its repository. If a user has requested
-    a deploy and the stack has automatic deploys, the request stays pending for the next poll. Without automatic
-    deploys, the request is dropped."""
+    """Return the stack's `GitSource` record, updated with the `error` from a failed poll of its repository.
+
+    A user may have requested a deploy. That request stays pending for the next poll if the stack has automatic deploys,
+    and is dropped otherwise.
+    """
     return replace(
         sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
     )
@@ -267,7 +277,11 @@ def _with_error(error: str, source: GitSource, tx: Transaction) -> GitSource:
 def _with_result(
     attempt: str, subject: str, result: GitJobResult, source: GitSource, tx: Transaction
 ) -> GitSource:
-    """Store the result of a commit's deploy job: its warnings, or its error and a notification."""
+    """Return the stack's `GitSource` record, updated with the result of deploying a commit.
+
+    After a success, the deploy's warnings are recorded. After a failure, the error is recorded and a notification is
+    posted.
+    """
     if result.outcome == "deployed":
         return replace(source, warnings=tuple(each[:500] for each in result.warnings[:MAX_WARNINGS]))
     if source.attempt != attempt:

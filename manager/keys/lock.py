@@ -64,8 +64,9 @@ class Vault:
     def locked(self) -> bool:
         """Whether this manager's keys on disk are encrypted (autolock), so that the unlock key is needed to read them.
 
-        If a crash while autolock was being enabled left both the encrypted and the unencrypted key file, this is False.
-        The next call of `follow` then finishes enabling autolock."""
+        A crash while enabling autolock can leave both the encrypted and the unencrypted key file. This property is then
+        False, and the next call of `follow` finishes enabling autolock.
+        """
         return self._locked.exists() and not self._seal_key.exists()
 
     def load(self) -> Sealer:

@@ -1,4 +1,5 @@
-"""Replicated services: keeps one slot per replica, each with a live task."""
+"""Reconciles replicated services, so that each service has the requested number of replicas and each replica has a live
+task."""
 
 from __future__ import annotations
 
@@ -32,8 +33,10 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) -> list[Slot]:
-    """Return `count` empty slots (replica numbers) with the lowest free numbers, but at most MAX_NEW_TASKS. If more are
-    needed, schedule another reconcile pass."""
+    """Return `count` empty slots for new replicas of a service, using the lowest free replica numbers.
+
+    At most MAX_NEW_TASKS slots are returned. If `count` is larger, another reconcile pass is scheduled for the rest.
+    """
     slots: list[Slot] = []
     number = 0
     while len(slots) < min(count, MAX_NEW_TASKS):

@@ -1,16 +1,19 @@
-"""TCP probes of other machines. They detect a dead leader before its lease expires, and a live machine whose agent is
-too busy to send heartbeats.
+"""Probes other machines over TCP to find out whether they are alive.
 
-Waiting for a dead leader's lease to expire takes seconds, and longer in a large cluster. If etcd elects a new Raft
-leader meanwhile, the lease's countdown even starts again. The manager that is next in line for leadership therefore
-probes the leader's port:
+The probes have two uses. They recognize a live machine whose agent is too busy to send heartbeats. They also detect
+that the managers' leader has died, before its lease in etcd expires.
+
+Waiting for that lease to expire takes seconds, and longer in a large cluster. If etcd elects a new Raft leader of its
+own meanwhile, the lease's countdown even starts again. So the manager that is next in line for leadership probes the
+port of the managers' leader:
 - A refused connection means that the leader's process is gone.
 - Two consecutive timeouts mean that its machine is gone.
 - The kernel accepts connections for a busy or stopped process, so such a leader stays until its lease expires.
 - An address that has never responded is not treated as gone, because a firewall may block it.
 
 A wrong verdict only causes an unnecessary leader change: the store rejects a former leader's writes, and a leader
-confirms its leadership before it serves a read."""
+confirms its leadership before it serves a read.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,10 @@ async def until_gone(address: str) -> None:
 
 
 def probe(address: str) -> ProbeResult:
-    """Open and close a connection. Blocks; a stall of the calling thread is not mistaken for a timeout."""
+    """Try a TCP connection to `address` (host:port), and return whether it was accepted, refused or not answered.
+
+    This call blocks. If the calling thread stalls meanwhile, that delay is not mistaken for a timeout.
+    """
     host, _, port = address.rpartition(":")
     try:
         with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT):
@@ -62,9 +68,11 @@ def probe(address: str) -> ProbeResult:
 
 
 async def responding_hosts(hosts: Collection[str]) -> set[str]:
-    """Return those of the IP addresses whose machines respond to a TCP probe, even by refusing the connection. The call
-    always takes the full timeout and then reads the sockets' state, so that a stall of the caller is not mistaken for a
-    timeout."""
+    """Return the IP addresses in `hosts` that respond to a TCP connection attempt. A refusal counts as a response.
+
+    The call always waits for the full probe timeout, and only then checks the sockets. That way, a stall of this
+    process is not mistaken for a host that does not respond.
+    """
     answered: set[str] = set()
     with ExitStack() as stack:
         probes: dict[str, socket.socket] = {}

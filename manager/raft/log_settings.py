@@ -19,7 +19,10 @@ _CATCH_UP_SINCE = (3, 5, 14)
 
 
 def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
-    """Return the flags that this version of etcd supports. Unchanged optional settings are left to etcd's defaults."""
+    """Convert the Raft log settings to etcd flags, leaving out flags that this etcd `version` does not support.
+
+    An optional setting that the user has not changed gets no flag, so etcd's own default applies.
+    """
     found = {"snapshot-count": str(settings.snapshot_interval)}
     if settings.keep_old_snapshots:
         found["max-snapshots"] = str(settings.keep_old_snapshots + 1)

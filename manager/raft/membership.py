@@ -48,7 +48,8 @@ _WAITS = (
 
 @dataclass(frozen=True, slots=True)
 class MemberState:
-    """One manager's etcd member. Only `Membership.status` fills in `reachable` and the fields declared after it."""
+    """One manager's etcd member. The health fields (`reachable` and all later ones) are set only in the results of
+    `Membership.status`."""
 
     id: str
     """Hexadecimal, as in `ManagerStatus.raft_id`."""
@@ -109,11 +110,12 @@ class Membership:
         )
 
     async def follow(self, own: str, period: float = 5.0) -> None:
-        """Keep the etcd client's endpoints in sync with the Raft group's voting members, with this manager's member
-        (`own`) first. Runs forever.
+        """Keep the etcd client's endpoints equal to the Raft group's voting members. Runs forever.
 
-        The member list is polled every `period` seconds, unless there is only one member. In that case, only this
-        `Membership` object can add another, and it wakes this loop when it does."""
+        `own`, the address of this manager's member, is always the first endpoint. The member list is polled every
+        `period` seconds. A group with a single member is not polled: it can grow only through this object's methods,
+        which wake the loop.
+        """
         while True:
             self._changed.clear()
             pause: float | None = period
@@ -170,7 +172,7 @@ class Membership:
             return plan(known.id, name, members)
 
     async def promote(self, member_id: str) -> None:
-        """Promote a learner that has caught up to a voter. Does nothing if it is already one."""
+        """Make a learner a voting member, once its log has caught up. Does nothing if the member is already a voter."""
         with self._changing():
             if (await self.find(member_id)).learner:
                 await self._client.call(MEMBER_PROMOTE, pb.MemberPromoteRequest(ID=int(member_id, 16)))
@@ -222,8 +224,11 @@ class Membership:
     # ------------------------------------------------------------------------------------------ upkeep
 
     async def keep_store_under_quota(self, own: str, period: float = QUOTA_CHECK_PERIOD) -> None:
-        """Run forever, freeing space whenever the store reaches its quota and rejects writes. Every manager runs this,
-        but only the one whose member (`own`, host:port) is the Raft leader acts."""
+        """Free space in etcd whenever its database reaches the size quota and rejects writes. Runs forever.
+
+        Every manager runs this loop, but acts only while its own etcd member is the Raft leader. `own` is that member's
+        host:port.
+        """
         while True:
             full = False
             try:

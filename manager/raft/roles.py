@@ -37,7 +37,7 @@ class Add:
 
 @dataclass(frozen=True, slots=True)
 class Promote:
-    """Promote a learner to a voter. etcd rejects this until it has caught up."""
+    """A membership change that makes a learner a voter. etcd rejects it until the learner's log has caught up."""
 
     member: MemberState
 
@@ -165,11 +165,11 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
 
 
 def with_addresses(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
-    """Return the node record of a manager that is joining the Raft group, updated with that manager's addresses. The
-    list is empty if there is nothing to update.
+    """Copy the addresses of a manager that is joining the Raft group into its node record.
 
-    The node's agent also reports these addresses, but only later, and the other managers could fail before that report
-    is stored."""
+    Returns a list with the updated record, or an empty list if there is nothing to update. The node's agent also
+    reports these addresses, but only later, and the other managers could fail before that report is stored.
+    """
     if not joiner.api:
         return []
     own = [(node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id]
@@ -181,8 +181,11 @@ def with_addresses(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
 
 
 def with_health(nodes: Sequence[Node], members: Sequence[MemberState]) -> list[Node]:
-    """Return updated records for the nodes whose manager status no longer matches the Raft members' health. A demoted
-    node's status is cleared once its member is removed, which tells its agent to stop the manager."""
+    """Update each node's `manager_status` from the health of its etcd member, and return the nodes that changed.
+
+    When a demoted node's etcd member has been removed, its `manager_status` is cleared. That tells the node's agent to
+    stop the manager daemon.
+    """
     by_name = {member.name: member for member in members if member.name}
     changed: list[Node] = []
     for node in nodes:

@@ -1,7 +1,9 @@
-"""Watches each revision that is rolling out, and records whether it succeeded or failed. Runs on the leader.
+"""Watches each stack deploy (a revision) while it rolls out, and records whether it succeeded. Runs on the leader.
 
-Everything that decides an outcome is stored, so a new leader continues a revision, and no client has to stay connected.
-Only the timer that fails a rollout for lack of progress is kept in memory, and a new leader restarts it."""
+Everything that decides the outcome is in the store. So a new leader can continue a deploy, and no client has to stay
+connected. The one exception is the timer that fails a rollout for lack of progress: it is kept in memory, and a new
+leader restarts it.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,8 @@ Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
 
 @dataclass(slots=True)
 class _Watch:
-    """The timers of a revision's current step: a `pre_deploy` command or its rollout."""
+    """The timers for the current step of a stack's deploy. A step is either a `pre_deploy` command or the rollout of
+    the services."""
 
     step: object
     deadline: ProgressDeadline
@@ -62,7 +65,11 @@ class RevisionSupervisor:
         """The timers of each stack's current revision, by stack name."""
 
     async def run(self) -> None:
-        """Record the stacks that have no revision yet, then follow revisions until cancelled."""
+        """Watch the stack deploys that are in progress, until cancelled.
+
+        On startup, this first adds a revision (an entry in the deploy history) for each stack whose current services
+        are not recorded in its history.
+        """
         self._controller.observe(self._observe)
         try:
             for stack in await self._controller.read(_stacks):

@@ -1,13 +1,15 @@
 """Ranks nodes for placing a service's next task, and ranks tasks for removal.
 
-The default strategy, spread, acts as a soft anti-affinity between replicas. If the service has placement preferences,
-these divide the nodes by label value (such as their availability zone) into nested groups (the branches of the
-*preference tree*), and the group with the fewest tasks of the service is chosen. Within a group, nodes on which this
-version of the service recently failed at least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks
-of the service comes first, then the one with the fewest tasks in total.
+The default strategy, spread, acts as a soft anti-affinity between replicas. It chooses a node by these rules, in order:
+1. Placement preferences group the nodes by label value, such as their availability zone. The group with the fewest
+   tasks of the service is chosen. Several preferences give nested groups, called the *preference tree*.
+2. Nodes on which this version of the service recently failed at least `MAX_FAILURES` times come last.
+3. The node with the fewest tasks of the service comes first.
+4. The node with the fewest tasks in total comes first.
 
 The `binpack` strategy (bin packing) prefers the node with the most reserved resources. Scaling down removes tasks in
-the reverse order of placement."""
+the reverse order of placement.
+"""
 
 from __future__ import annotations
 
@@ -37,13 +39,16 @@ def branches_of(node: Node, descriptors: Iterable[str]) -> tuple[str, ...]:
 
 
 class _Pool(Protocol):
-    """Candidate nodes for a task, in order of preference. After `pop` returns a node, call `settle` before the next
-    `pop`."""
+    """Candidate nodes for a task, which `pop` returns in order of preference.
+
+    Before the next `pop`, the caller must call `settle` to report whether the returned node was given a task.
+    """
 
     def pop(self) -> str | None: ...
 
     def settle(self, node_id: str, *, placed: bool) -> None:
-        """Rank the node again if it was given a task (`placed`); otherwise drop it from the pool."""
+        """Report whether the node that `pop` returned was given a task. If so, the node is ranked again; if not, it is
+        no longer a candidate."""
         ...
 
 
@@ -64,11 +69,12 @@ class _Ranked:
 
 
 class _Lazy:
-    """A pool of candidate nodes for a service's tasks that saves time in a large cluster by not ranking every node.
+    """A pool of candidate nodes for a service's tasks. It saves time in a large cluster by ranking only some nodes.
 
-    `special` has the nodes that already run a task of the service or on which its tasks recently failed. Only those are
-    ranked, and they are offered last. All other nodes are offered first, in the given `order`, which is already sorted
-    by total task count."""
+    Nodes are offered in the given `order`, which is already sorted by total task count. The exception is the nodes in
+    `special`: they already run a task of the service, or its tasks recently failed on them. Only these nodes are
+    ranked, and they are offered last.
+    """
 
     def __init__(
         self,
@@ -133,9 +139,12 @@ class Placer:
         replaced: Mapping[str, int] | None = None,
         now: float,
     ) -> None:
-        """`replaced` maps a node id to the number of old tasks on that node that the tasks being placed will replace.
-        These old tasks still hold their resources, but are not counted when nodes are ranked, so that the service is
-        evenly spread once the update is over."""
+        """Prepare to place the tasks that `request` describes.
+
+        During an update, the new tasks replace old ones. `replaced` gives the number of such old tasks on each node, by
+        node id. They still hold their resources, but are not counted when nodes are ranked. That leaves the service
+        evenly spread once the update is over.
+        """
         self._replaced = replaced or {}
         self.reasons: Counter[Reason] = Counter()
         self._view = view
@@ -250,7 +259,8 @@ class _Branch:
     heap: list[tuple[int, int, str]] = field(default_factory=list[tuple[int, int, str]])
 
     def start(self) -> None:
-        """Rank the child groups or nodes that have tasks to remove."""
+        """Build the heap that decides which child (a subgroup or a node) loses a task next. Children without tasks are
+        left out."""
         self.left = sum(child.left for child in self.children.values())
         self.heap = [self._entry(key, child) for key, child in self.children.items() if child.left]
         heapq.heapify(self.heap)

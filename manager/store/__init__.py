@@ -116,7 +116,7 @@ class Store(Records, Protocol):
     def watch(
         self, after: int, kind: Kind | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[Batch]]:
-        """Watch every change, or those of one kind, after that revision."""
+        """Watch the changes made after the store revision `after`. With `kind`, watch only the objects of that kind."""
         ...
 
     def campaign(
@@ -125,10 +125,11 @@ class Store(Records, Protocol):
         """Enter the leader election as `candidate`, and wait until elected. Leaving the context manager resigns
         immediately.
 
-        Candidates become leader in the order in which they entered. Each holds a lease, and drops out when that lease
-        expires. To save waiting, this call revokes another candidate's lease in two cases: if an earlier process with
-        the same `candidate` name left it behind, or if `until_gone` reports that the process of a candidate ahead of
-        this one is gone."""
+        Candidates become leader in the order in which they entered. Each holds a lease, and drops out when its lease
+        expires. To avoid waiting for that, this call revokes two kinds of stale lease:
+        - A lease that an earlier process with the same `candidate` name left behind.
+        - The lease of a candidate ahead of this one, once `until_gone` reports that its process is gone.
+        """
         ...
 
     async def leader(self) -> str | None:
@@ -151,9 +152,11 @@ class Leadership(Protocol):
         ...
 
     async def confirm(self) -> None:
-        """Confirm that this manager was still the leader at some moment after this call started. Only the leader
-        writes, so this proves that its in-memory state was up to date at that moment. Raises Deposed, or Unavailable if
-        the store does not respond."""
+        """Confirm that this manager was still the leader at some moment during this call.
+
+        Only the leader writes to the store, so success proves that this manager's in-memory state was up to date at
+        that moment. Raises Deposed if it is no longer the leader, or Unavailable if the store does not respond.
+        """
         ...
 
     def one_member(self) -> bool:

@@ -42,10 +42,11 @@ class Renewals:
     """Renews an etcd lease from a thread until `close` is called. If the lease is gone or cannot be renewed in time,
     the `lost` callback is called once and renewals stop.
 
-    This class counts the lease's lifetime from when the last successful renewal was *requested*, so it never expects
-    the lease to last longer than etcd does. When that time is up, it attempts one last renewal, in case this process
-    was merely stalled and the lease still exists. Reporting the loss that much later is safe, because etcd rejects the
-    writes of a leader that has lost its lease."""
+    The lease's lifetime is counted from when the last successful renewal was *requested*, so it never ends later here
+    than in etcd. When the lifetime is over, one last renewal is attempted, because this process may merely have
+    stalled. That attempt delays the call of `lost`. The delay is safe, because etcd rejects the writes of a leader that
+    has lost its lease.
+    """
 
     def __init__(
         self,
@@ -56,7 +57,11 @@ class Renewals:
         method: str,
         lost: Callable[[], None],
     ) -> None:
-        """`requested_at` is the monotonic time at which the lease was requested. `lost` is called in the event loop."""
+        """Start the thread that renews the lease.
+
+        `requested_at` is the monotonic time at which the lease was requested. If the lease is lost, the callback `lost`
+        runs in the event loop.
+        """
         self._lease = lease
         self._ttl = ttl
         self._expires_at = requested_at + ttl

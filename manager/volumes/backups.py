@@ -1,7 +1,8 @@
-"""The leader backs up consistency groups when they are due, and gives clients access to their backups.
+"""Runs scheduled volume backups on the leader, and gives clients access to the backups.
 
-Backups share no lock with volume replication and moves, so a backup server that hangs delays only the backups to that
-server."""
+Volumes that must be consistent with each other (a consistency group) are backed up together. Backups share no lock with
+the replication or moving of volumes, so a backup server that hangs delays only the backups to that server.
+"""
 
 from __future__ import annotations
 
@@ -130,9 +131,11 @@ def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
 
 
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
-    """Complete a client's command to a node about a volume's backups: fill in the backup repository and its credentials
-    from the volume's settings, replacing any that the client gave. If the client named no node, the command goes to the
-    node that has the volume's data, because that node is known to reach the repository."""
+    """Fill in the backup repository and its credentials in a client's command about a volume's backups.
+
+    Both come from the volume's settings, and replace any that the client gave. If the client named no node to run the
+    command, the node with the volume's data is chosen, because it is known to reach the repository.
+    """
     request = read(VerifyBackup, command.args)  # its arguments cover both commands
     volume = view.by_name(Volume, request.name)
     if volume is None:
@@ -145,7 +148,10 @@ def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCom
 async def notes_on_existing_backups(
     controller: Controller, broker: LogBroker, unseal: Unseal, created: Iterable[str], own_node: str
 ) -> Sequence[str]:
-    """Return a warning for each newly created volume (by id) whose repository has backups under its name."""
+    """Return a warning for each new volume whose backup repository already has backups of a volume with that name.
+
+    `created` has the ids of the new volumes.
+    """
 
     def request(view: View, volume: Volume) -> tuple[str, ListBackups]:
         home = (view.get(Volume, volume.id) or volume).node_id

@@ -70,7 +70,8 @@ def freeze_hooks_of(spec: VolumeSpec) -> Still:
 
 
 def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> BackUpVolume:
-    """Return the command that makes an agent back up the volume. Raises Invalid if the secret is missing."""
+    """Return the command that makes an agent back up the volume. Raises Invalid if the secret with the backup
+    repository's credentials is missing."""
     backup = volume.spec.backup
     secret = backup_secret(view, volume)
     if backup is None or secret is None:
@@ -128,8 +129,11 @@ class Copy:
     def __init__(
         self, broker: LogBroker, name: str, source: str, target: str, at: str = "", *, blocks: bool = False
     ) -> None:
-        """`at` is the address at which the source node reaches the target node. `blocks` is whether both nodes can
-        transfer only the changed blocks of large files."""
+        """Set up a copy of the volume `name` from the node `source` to the node `target`.
+
+        `at` is the address at which the source reaches the target. Set `blocks` if both nodes support sending just the
+        changed blocks of a large file.
+        """
         self._blocks = blocks
         self.name = name
         self._at = at
@@ -138,11 +142,13 @@ class Copy:
         self._target = target
 
     async def transfer(self, number: str, since: str = "") -> str:
-        """Run one incremental transfer (a pass), which sends the changes made since the earlier transfer with the id
-        `since`. `number` is the id for this transfer. Returns the id to pass as `since` next time.
+        """Send the volume's changes to the target node, as one incremental transfer. Returns the transfer's id.
 
-        If either node does not know `since`, everything is sent, under a different id. Raises Unavailable if the
-        connection to a node is lost, or the error that a node reported."""
+        `number` is the id to use. `since` is the id that an earlier transfer returned; only later changes are sent. If
+        either node does not know `since`, the whole volume is sent, and the returned id differs from `number`.
+
+        Raises Unavailable if the connection to a node is lost. An error that a node reports is raised too.
+        """
         try:
             await self._transfer(number, since)
         except Conflict:
@@ -160,8 +166,11 @@ class Copy:
         return await self._checked(number)
 
     async def send_staged(self, number: str, since: str) -> str:
-        """Transfer the snapshot that the source node has already taken for the whole consistency group (see
-        `GroupCopy`)."""
+        """Transfer this volume's data from a snapshot that the source node has already taken.
+
+        `GroupCopy` uses this for volumes that must be consistent with each other, and are therefore snapshotted
+        together.
+        """
         await self._transfer(number, since, staged=True)
         return await self._checked(number)
 
@@ -230,10 +239,11 @@ class Copy:
         return source_digest == target_digest
 
     async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Make the target node replace the volume's data with the copy that it has received. If the copy is to serve as
-        a replica, pass the time of its snapshot as `copied`.
+        """Make the target node replace its data for the volume with the copy that it has received.
 
-        If the target preserved its previous data as a separate volume, returns that volume's name; otherwise ""."""
+        If the copy is to serve as a replica, pass the time of its snapshot as `copied`. The target may keep the
+        replaced data as a separate volume. Returns the name of that volume, or "" if there is none.
+        """
         request = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
         return (await ask_node(self._broker, self._target, request)).get("kept", "")  # older agents omit it
 
@@ -253,12 +263,14 @@ class Copy:
             await ask_node(self._broker, node, DiscardVolume(name=self.name))
 
     async def discard_incoming(self) -> None:
-        """Remove the data that the target node has received since its last complete replica."""
+        """Make the target node delete the incoming copy of the volume. A replica that it completed earlier is kept."""
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
     async def restore(self, request: BackUpVolume, snapshot: str, number: str) -> str:
-        """Make the target node download a backup of the volume. Returns the id of the backup series that it belongs
-        to."""
+        """Make the target node download a backup of the volume, and return the backup's series id.
+
+        A series id distinguishes one volume's backups from those of an earlier volume with the same name.
+        """
         restored = await ask_node(
             self._broker,
             self._target,

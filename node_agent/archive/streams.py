@@ -20,11 +20,11 @@ _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
 
 @contextmanager
 def receive_archive(connection: socket.socket) -> Generator[Any]:
-    """Yield a stream of the tar archive that the Engine API server sends over the Unix socket `connection`.
+    """Yield a stream of the tar archive that a Docker client is uploading through the Engine API server.
 
-    The server first sends a single byte, to which it may attach the file descriptor of the Docker client's HTTP
-    connection. In that case `connection` carries only the start of the request body, in HTTP chunked encoding, and the
-    rest is read directly from the client.
+    `connection` is a Unix socket to that server. The server first sends a single byte, and then the archive. To that
+    byte it may attach the file descriptor of the client's HTTP connection. If it does, it sends only the start of the
+    request body, in HTTP chunked encoding, and the rest is read directly from the client.
     """
     _, clients, _, _ = socket.recv_fds(connection, 1, 1)
     with connection.makefile("rb") as sent:

@@ -43,7 +43,8 @@ class DockerRelay:
             self._changed.set()
 
     async def run(self) -> None:
-        """Serve the socket whenever it is enabled."""
+        """Serve the worker's Docker socket whenever the managers allow it, and remove the socket file otherwise. Runs
+        until cancelled."""
         try:
             while True:
                 self._changed.clear()
@@ -74,7 +75,8 @@ class DockerRelay:
                     connection.close()
 
     async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task_id: str) -> None:
-        """Relay one connection. If it cannot reach the managers, respond with an error in the Engine API's format."""
+        """Relay one container's connection to the managers. If they are unreachable, send the container an error in the
+        Engine API's format."""
         response_started = False
         try:
             async with contextlib.aclosing(self._dial(_read_chunks(reader), task_id)) as responses:

@@ -25,7 +25,7 @@ LOW_THRESHOLD. These are kubelet's defaults.
 
 
 class Cleaner:
-    """Removes images from one store."""
+    """Removes images from a node's image store."""
 
     def __init__(self, library: Library, holders: Holders, pulls: Pulls, mirrors: Mirrors) -> None:
         self._mirrors = mirrors
@@ -134,10 +134,12 @@ class Cleaner:
     async def collect(
         self, keep: Sequence[str] = (), full: Callable[[], float] | None = None
     ) -> Sequence[str]:
-        """Free space on a disk that fills up, and return the removed ids. `full` returns the used fraction of the disk.
+        """Remove unused images if the disk is nearly full, and return their ids. The function `full` returns the used
+        fraction of the disk.
 
-        Old build cache goes first, then images from a registry that have been unused for an hour, least recently used
-        first. Images built in the cluster stay, because there may be no other copy."""
+        Old build cache is removed first. Next come pulled images that have been unused for an hour, least recently used
+        first. Images built in the cluster are kept, because there may be no other copy.
+        """
         full = full or self._disk_usage
         if full() < HIGH_THRESHOLD:
             return []

@@ -37,7 +37,7 @@ _MAX_CHUNK = 16 * CHUNK
 
 
 class DirectImages:
-    """This node's end of direct image transfers."""
+    """Sends images to other nodes and receives images from them, over direct node-to-node connections."""
 
     def __init__(self, direct: PeerTransfers) -> None:
         self._direct = direct
@@ -46,7 +46,10 @@ class DirectImages:
         """The references whose last direct transfer broke. The next attempt goes through the manager."""
 
     async def fetch(self, relay: Relay, reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
-        """Yield the pieces of an image, which arrive either on a direct connection or through the manager."""
+        """Download an image from another node, and yield it piece by piece.
+
+        The data arrives over a direct connection from that node if possible, and otherwise through the manager.
+        """
         token = secrets.token_hex(16)
         offered = "" if reference in self._broken else token
         self._broken.discard(reference)

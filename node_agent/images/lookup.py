@@ -1,4 +1,5 @@
-"""Look up image names: their digests and platforms in a registry or in this node's store, tags, and search."""
+"""Looks up an image's digest and platforms, in a registry or in this node's image store. Also lists a repository's tags
+and searches registries."""
 
 from __future__ import annotations
 
@@ -68,7 +69,10 @@ class Lookups:
             )
 
     async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
-        """Return the platforms of the nodes that can run the image with this digest; none if they are unknown."""
+        """Return the node platforms, such as `linux/amd64`, that can run an image.
+
+        `reference` must include the image's digest. The result is empty if the platforms are unknown.
+        """
         wanted = parse(reference)
         if wanted.digest not in self._platforms:
             try:
@@ -90,7 +94,10 @@ class Lookups:
     async def _manifest(
         self, wanted: Reference, digest: str, auth: str
     ) -> tuple[Manifest, Sequence[Mapping[str, str]]]:
-        """Return the manifest or index with this digest and its platforms, from the store if it is there."""
+        """Return the manifest or image index that has this digest, together with the platforms that it supports.
+
+        It is read from this node's image store if possible, and otherwise from the registry.
+        """
         store = self._library.store
         image = store.find(digest)
         if image is not None and (data := store.manifests(image).get(digest)):

@@ -54,7 +54,8 @@ class _Mirror:
 
 
 class Mirrors:
-    """The mirrors of build contexts on this node."""
+    """Manages this node's copies (mirrors) of clients' build contexts, which let later builds send only changed
+    files."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
         self.directory = directory
@@ -101,8 +102,10 @@ class Mirrors:
             self._forget_listings()
 
     def _forget_listings(self) -> None:
-        """Drop the listings of idle mirrors, least recently used first, to keep at most MAX_ENTRIES files in
-        memory."""
+        """Limit the memory used by the file listings of cached build contexts to MAX_ENTRIES entries in total.
+
+        The least recently used listings are dropped first. A listing that a build is using is kept.
+        """
         entries = 0
         for name, mirror in reversed(list(self._mirrors.items())):
             entries += len(mirror.listing or ())
@@ -147,7 +150,11 @@ class Mirrors:
         return listing
 
     async def prune(self, before: float) -> None:
-        """Remove the mirrors that were last used before this Unix time, and the oldest ones beyond MAX_MIRRORS."""
+        """Delete the cached build contexts (mirrors) that were last used before the Unix time `before`.
+
+        Older mirrors are also deleted if there are more than MAX_MIRRORS. Mirrors in use are neither counted nor
+        deleted.
+        """
         roots = self.directory.iterdir() if self.directory.is_dir() else ()
         idle = [
             root for root in roots if root.name not in self._mirrors or not self._mirrors[root.name].users

@@ -77,7 +77,8 @@ class Holders:
         return Path((await self._library.buildah.run("mount", name)).strip())
 
     async def release(self, in_use: Sequence[str]) -> None:
-        """Unmount all images except those with the ids in `in_use`, and those that are mounted during this call."""
+        """Unmount all images except those whose ids are in `in_use`. An image that another caller mounts while this
+        runs stays mounted too."""
         call = object()
         self._kept[call] = {*in_use, *self._mounting.keys}
         try:
@@ -95,7 +96,7 @@ class Holders:
             await self._library.buildah.run("rm", *gone)
 
     async def _holders(self) -> Mapping[str, str]:
-        """Return the image id of each of our working containers, by the container's name."""
+        """Return the buildah working containers that keep images mounted for tasks, as container name -> image id."""
         if self._library.store.stamp() is None:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []

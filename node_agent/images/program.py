@@ -1,4 +1,5 @@
-"""Run buildah independently of the machine's configuration, stream its output by lines, and raise its errors."""
+"""Runs buildah with pyswarm's own configuration instead of the machine's. Streams buildah's output line by line, and
+raises its errors as exceptions."""
 
 from __future__ import annotations
 
@@ -34,7 +35,7 @@ _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
 
 class Buildah:
-    """The buildah binary, bound to one store."""
+    """Runs buildah commands on this node's image store."""
 
     def __init__(self, paths: Paths, access: RegistryAccess) -> None:
         self.root = paths.state / "images"
@@ -67,7 +68,7 @@ class Buildah:
 
     @contextmanager
     def scratch(self, purpose: str) -> Generator[Path]:
-        """Yield a temporary directory next to the store."""
+        """Yield a temporary directory next to the node's image store."""
         self.prepare()
         with tempfile.TemporaryDirectory(dir=self.tmp, prefix=f"{purpose}-") as path:
             yield Path(path)
@@ -93,8 +94,8 @@ class Buildah:
         return [program, *flags, command, *policy, *runtime, *arguments]
 
     def _runtime(self) -> Sequence[str]:
-        """Return the flag that selects runc by its path, because the machine's default runtime may not work with its
-        cgroups."""
+        """Return the buildah flag that selects runc as the container runtime. The default runtime is avoided because it
+        may not work with the machine's cgroup setup."""
         runc = shutil.which("runc")
         if runc is None:
             raise MissingProgram("runc", "runc", "it runs the steps of this build")
@@ -203,7 +204,8 @@ class _Terminal(asyncio.Protocol):
 
 
 def _only_changes(progress: Progress) -> Progress:
-    """Filter progress bars, which are redrawn constantly, so that only changed ones are passed on."""
+    """Wrap the `progress` callback so that it receives a progress bar's line only when that line has changed. buildah
+    redraws its bars constantly."""
     last: dict[tuple[str, ...], str] = {}
 
     def report(line: str) -> None:

@@ -98,11 +98,11 @@ class Forwarder:
 
 
 def _read(mark: Path) -> tuple[Mark, Mark]:
-    """Read from the file `mark` how far the log has been forwarded. Returns the positions of two log records: the
-    last one that was sent, and the one after which reading must resume.
+    """Read from the file `mark` how far a container's log has been forwarded.
 
-    The two usually match. The second is earlier if one stream (stdout or stderr) had an unfinished, unsent line while
-    later lines of the other stream were sent.
+    Returns two positions in the log: the last record that was sent, and the record after which reading must resume.
+    They are usually the same. But stdout, for example, may have an unfinished, unsent line while later lines of stderr
+    were sent. Reading must then resume at an earlier position.
     """
     try:
         numbers = [int(word) for word in mark.read_text().split()]

@@ -345,7 +345,10 @@ class DnsServer:
                 _send(client, reply, sender)
 
     def _answer(self, client: Client, data: bytes, *, tcp: bool) -> bytes | None:
-        """Return the local answer, b"" to send nothing, or None if the query must be forwarded."""
+        """Answer a DNS query without asking an upstream server.
+
+        Returns the response, b"" if no response should be sent, or None if the query must be forwarded upstream.
+        """
         client.rotation += 1
         zones = [self._zones[network] for network in client.search if network in self._zones]
         known = client.cache.get(data[2:])

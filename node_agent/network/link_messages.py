@@ -76,8 +76,11 @@ def vxlan(
 
 
 def wireguard(name: str) -> Message:
-    """Create a WireGuard device, down. Its outer packets use the namespace of the socket that sends this message, even
-    after it is moved. Fails with EOPNOTSUPP if the kernel has no WireGuard."""
+    """Return the netlink message that creates a WireGuard device in the down state.
+
+    The device's encrypted UDP packets use the network namespace of the netlink socket, even after the device is moved
+    to another namespace. The request fails with EOPNOTSUPP if the kernel has no WireGuard.
+    """
     return _new_link(
         attr(3, name_bytes(name)) + _info("wireguard"), up=False, description=f"add wireguard {name}"
     )
@@ -117,8 +120,12 @@ def veth(
     peer_mac: str = "",
     peer_index: int = 0,
 ) -> Message:
-    """Create a veth pair. This end is up, attached to `master`, in the socket's namespace. The peer is in `peer_netns`
-    and down, because the kernel refuses to bring it up (ENOTCONN) before the other end exists."""
+    """Return the netlink message that creates a veth pair.
+
+    The end `name` is created in the netlink socket's namespace, attached to the bridge `master`, and brought up. The
+    end `peer` is created in the namespace `peer_netns`. It stays down, because the kernel refuses to bring it up
+    (ENOTCONN) before the other end exists.
+    """
     other = LINK.pack(0, 0, 0, peer_index, 0, 0) + attr(3, name_bytes(peer)) + attr(28, u32(peer_netns))
     other += attr(4, u32(mtu)) + _QUEUES
     if peer_mac:

@@ -56,7 +56,10 @@ class PortClaims:
         ingress: Sequence[IngressPort],
         tasks: Mapping[str, Task],
     ) -> tuple[PortConfig, ...]:
-        """Bind all the ports or none, and return them with the port numbers in use."""
+        """Reserve a task's published ports on the host by binding them. If one cannot be bound, none stays reserved.
+
+        Returns the ports with their actual numbers. The kernel chooses the number for a port that specifies none.
+        """
         bound: list[PortConfig] = []
         holders = _holders(task_id, attached, ingress, tasks)
         try:
@@ -109,8 +112,11 @@ class PortClaims:
         self._taken = frozenset(taken)
 
     def _warn_not_held(self, key: tuple[str, str, int], port: PortConfig, exc: OSError | Invalid) -> None:
-        """Log once why a published port cannot be reserved. A bind address that belongs to another node is not an
-        error."""
+        """Log a warning, once per port, that a published port cannot be reserved on this node.
+
+        Nothing is logged if the port is published on an IP address that this node does not have, since it may be
+        another node's.
+        """
         foreign_address = isinstance(exc, OSError) and exc.errno == errno.EADDRNOTAVAIL
         if key not in self._not_held and not foreign_address:
             self._not_held.add(key)
@@ -139,8 +145,11 @@ def _holders(
     ingress: Sequence[IngressPort],
     tasks: Mapping[str, Task],
 ) -> Mapping[tuple[str, int], Sequence[tuple[PortConfig, str]]]:
-    """Return the ports that other tasks and services publish, each with a description of its holder, by protocol and
-    number."""
+    """Return the ports that are already published by other tasks or by the routing mesh, keyed by (protocol, port
+    number).
+
+    Each port comes with a description of the task or service that publishes it.
+    """
     named: list[tuple[Sequence[PortConfig], str]] = []
     for other_id, other in sorted(attached.items()):
         if other_id != task_id:

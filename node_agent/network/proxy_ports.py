@@ -1,5 +1,6 @@
-"""Stores in a file the local ports through which the HTTP proxy reaches tasks (see `plan.proxy_ports`), because the
-proxy keeps using those ports while the agent restarts.
+"""Keeps the local port numbers through which the node's HTTP proxy reaches tasks (see `plan.proxy_ports`).
+
+They are saved in a file, because the proxy keeps using them while the agent restarts.
 """
 
 from __future__ import annotations

@@ -132,7 +132,8 @@ class Relay:
     # ------------------------------------------------------------------------------ many clients
 
     def _on_accepted(self) -> None:
-        """Count an accepted connection, and start the helper process if the rate is high."""
+        """Count an accepted connection. If connections arrive at a high rate, start a helper process to take over the
+        proxying."""
         now = asyncio.get_running_loop().time()
         self._recent.append(now)
         self.accepted += 1
@@ -179,7 +180,8 @@ class Relay:
                 self._recent.clear()
 
     async def _hand_over(self, helper: socket.socket) -> None:
-        """Send the listening sockets to the helper process once it is ready."""
+        """Wait until the helper process that takes over the proxying is ready, and then send it the listening
+        sockets."""
         assert self._proxy is not None, "the agent's TCP proxy exists"
         helper.setblocking(False)
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:

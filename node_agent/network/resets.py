@@ -29,8 +29,9 @@ _TTL = 64
 
 
 class ResetSender:
-    """Sends the SYN packets that trigger connection resets, through raw sockets in the namespace in which
-    this object was created.
+    """Resets clients' TCP connections by sending each client a SYN from its server's address.
+
+    It uses raw sockets in the network namespace in which this object was created.
     """
 
     def __init__(self) -> None:
@@ -46,8 +47,8 @@ class ResetSender:
             item.close()
 
     def send(self, client: tuple[str, int], server: tuple[str, int]) -> None:
-        """Send the client a SYN from the server's address, to trigger the reset. Does nothing if the client is
-        unreachable."""
+        """Send the client a SYN from the server's address, which causes their TCP connection to be reset. Does nothing
+        if the client is unreachable."""
         family = family_of(client[0])
         if item := self._sockets.get(family):
             with contextlib.suppress(OSError):

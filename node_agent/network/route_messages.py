@@ -75,8 +75,10 @@ def route(
 
 
 def rule(*, table: int, priority: int, mark: int = 0, source: str = "", delete: bool = False) -> Message:
-    """Add or delete a policy rule that routes packets with the firewall mark, or from the source address, using
-    `table`."""
+    """Return the netlink message that adds or deletes a policy routing rule (`ip rule`).
+
+    The rule selects the routing table `table` for packets with the firewall mark `mark` or the source address `source`.
+    """
     body = attr(6, u32(priority)) + attr(15, u32(table))
     family, length = socket.AF_INET, 0
     if mark:

@@ -228,7 +228,10 @@ def _apply(config: Json, edits: Json, name: str, find_device: Callable[[str], De
 
 
 def _add_node(config: Json, node: Json, name: str, find_device: Callable[[str], DeviceNode | None]) -> None:
-    """Add a device node as specified, taking unspecified attributes from the host's node."""
+    """Add a device file from a CDI spec (`node`) to the OCI `config`, and allow the container to access it.
+
+    If the spec omits the device's type, numbers or file mode, they are taken from the device file on the host.
+    """
     path, source = node["path"], node.get("hostPath") or node["path"]
     host_device = find_device(source)
     if host_device is None and (node.get("type") is None or node.get("major") is None):

@@ -16,7 +16,8 @@ _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
 
 def clients(pid: int) -> bool:
-    """Return whether a client may be waiting for a response from this process's network namespace."""
+    """Return whether any server in the network namespace of process `pid` may have a client that is waiting for a
+    response."""
     tcp = [row for table in _TABLES[:2] for row in _rows(pid, table)]
     return connected(tcp) or bound(row for table in _TABLES[2:] for row in _rows(pid, table))
 
@@ -29,7 +30,8 @@ def _rows(pid: int, table: str) -> Sequence[str]:
 
 
 def connected(rows: Iterable[str]) -> bool:
-    """Return whether a listening port has a TCP connection that may still send data."""
+    """Return whether these rows of /proc/PID/net/tcp show a client connection to a listening port that may still carry
+    data."""
     sockets = [(local, state) for _, local, _, state, *_ in map(str.split, rows) if not _internal(local)]
     served = {_port(local) for local, state in sockets if state == _LISTEN}
     return any(

@@ -17,8 +17,8 @@ Json = dict[str, Any]
 def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> Json:
     """Return the OCI `process` object for an exec in a running container.
 
-    `own` is the container's own `process` object. User names are looked up in the root directory of `pid`,
-    the container's first process. A privileged command gets all of the agent's capabilities, `held`.
+    `own` is the `process` object of the container's main process, and `pid` is its process id. User names are looked up
+    in the container's root file system. `held` lists the agent's capabilities; a privileged command gets all of them.
     """
     process = {key: value for key, value in own.items() if key != "consoleSize"}
     process["args"] = list(request.argv)

@@ -15,7 +15,10 @@ from node_agent.storage import mounts
 
 
 def apply(pid: int, wanted: Iterable[BindMount]) -> None:
-    """Set the modes in a container that was created and has not started yet. `pid` is its first process."""
+    """Apply the `mode=` option of each tmpfs mount in `wanted` with chmod.
+
+    Call this after the container is created and before it starts. `pid` is the container's first process.
+    """
     for mount in wanted:
         modes = [option.removeprefix("mode=") for option in mount.options if option.startswith("mode=")]
         if mount.type != "tmpfs" or not modes:

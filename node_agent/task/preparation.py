@@ -32,9 +32,11 @@ class Preparation:
         """The task whose network namespace this task shares."""
 
     def expanded_task(self, task: Task) -> tuple[Task, Sequence[str]]:
-        """Return the task with its templates expanded and its links resolved, and the links' environment variables.
+        """Expand the templates in a task's container spec, and apply its legacy links (`--link`).
 
-        Raises Invalid for settings that this agent does not support."""
+        Returns the new task, and the environment variables that describe the linked containers. Raises Invalid for
+        settings that this agent does not support.
+        """
         spec = expand_container(task, self._context.node)
         task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
         if is_standalone(task):
@@ -77,8 +79,11 @@ class Preparation:
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
 
     async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:
-        """Replace mounts of type `image` with read-only binds of the mounted image. Calls `use` with each image's
-        id."""
+        """Return the task with each mount of type `image` replaced by a read-only bind mount of that image's files.
+
+        Each image is fetched if necessary and mounted on the node. The callback `use` is called with its id, so that
+        the caller can record that the image is in use.
+        """
         spec, images = task.spec.container, self._context.images
         if not any(mount.type == "image" for mount in spec.mounts):
             return task
@@ -143,8 +148,10 @@ class Preparation:
         return "" if mode == "host" else owner.id, mounts
 
     def with_shared_namespaces(self, launch: Launch, spec: ContainerSpec) -> Launch:
-        """Return `launch` with the namespaces that it shares with other containers. They are looked up on each call,
-        because those containers may have restarted."""
+        """Return `launch` with the PID, IPC and UTS namespaces that the container shares with other containers.
+
+        The namespaces are looked up on each call, because the other containers may have restarted.
+        """
         joined, shared = dict[str, Path](), list[BindMount]()
         for kind, mode in (("pid", spec.pids_mode), ("ipc", spec.ipc_mode), ("uts", spec.uts_mode)):
             if mode.startswith(SHARED_MODES):

@@ -42,7 +42,11 @@ class Repository:
     """
 
     def environment(self, cache: Path) -> Mapping[str, str]:
-        """Return restic's environment. Raises Invalid for a line of the secret that does not set a restic variable."""
+        """Return the environment variables for running restic, including those in the backup secret (`NAME=value`
+        lines).
+
+        Raises Invalid if a line of the secret does not set a restic variable, or if the secret gives no password.
+        """
         found = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
             "HOME": "/root",
@@ -66,7 +70,7 @@ class Repository:
 
 
 async def run_restic(repository: Repository, cache: Path, directory: Path, *arguments: str) -> str:
-    """Return restic's output. Raises Invalid with its error, or when it stalls."""
+    """Run restic and return its standard output. Raises Invalid if restic fails or stops making progress."""
     program = shutil.which("restic")
     if program is None:
         raise MissingProgram("restic", "restic", "it makes the backups of volumes")

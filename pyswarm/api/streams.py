@@ -30,7 +30,7 @@ class LogsRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogMessage(Message):
-    """A chunk of a log or, with `warning`, the reason why part of it is missing."""
+    """A chunk of a task's log. If `warning` is set, the message instead explains why part of the log is missing."""
 
     task_id: str = ""
     service_id: str = ""
@@ -73,10 +73,12 @@ class ExecInputMessage(Message):
     """Input to an exec stream. The first message starts the command, and later messages carry its standard input and
     terminal size.
 
-    A `detach` message leaves the command running in the background. Normally the stream then ends immediately, with
-    exit code 0 if the command started, or with the exit code of the failure if it did not. If the `detach` message's
-    `data` is the constant `FOLLOWED`, the stream stays open instead: an empty output chunk signals that the command has
-    started, and the real exit code arrives when it exits."""
+    A `detach` message leaves the command running in the background. What the stream does next depends on its `data`:
+    - By default, the stream ends immediately. The exit code is 0 if the command started, and otherwise that of the
+      failure to start it.
+    - With the constant `FOLLOWED`, the stream stays open. An empty output chunk signals that the command has started,
+      and the real exit code arrives when the command exits.
+    """
 
     start: ExecStart | None = None
     kind: Literal["start", "stdin", "eof", "resize", "detach"] = "stdin"
@@ -106,7 +108,8 @@ class NodeCommand(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReply(Message):
-    """A reply to a node command: progress lines, then one `result` (JSON) or an `error`."""
+    """One message of an agent's response to a `NodeCommand`. Any `progress` and `data` messages come first, and the
+    last message is a `result` (JSON) or an `error`."""
 
     kind: Literal["progress", "data", "result", "error"]
     text: str = ""

@@ -174,7 +174,11 @@ def watch_startup(config: NodeConfig, seconds: float) -> startup.StartupWatch:
 
 
 def wait_until(config: NodeConfig, condition: Callable[[], object], seconds: float) -> str:
-    """Wait for `condition` while the daemons make progress. Return "" once it holds, or the reason for giving up."""
+    """Wait until `condition()` is true while the node's daemons start. Returns "" on success, or the reason for giving
+    up.
+
+    It gives up if a daemon keeps crashing, or if the daemons make no progress for `seconds`.
+    """
     watch = watch_startup(config, seconds)
     started_at = time.monotonic()
     while not condition():

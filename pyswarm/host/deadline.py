@@ -31,7 +31,8 @@ class IdleDeadline:
     def __init__(
         self, seconds: float, busy: Callable[[], bool], clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """`busy` reports whether the processes are working at this moment; see `any_busy`."""
+        """Start the deadline. The function `busy` returns whether the watched processes are working right now, as
+        `any_busy` does."""
         self._busy = busy
         self._clock = clock
         self._left = seconds

@@ -78,13 +78,16 @@ def why_ended(task: Task) -> str:
 
 
 def steady(text: str) -> str:
-    """Return the text without its restart countdown. Prefer `change_key`."""
+    """Return a task's status text without the countdown to its next restart. New code should use `change_key` to detect
+    changes of status."""
     return released.without_countdown(text)
 
 
 def way_out(error: str) -> str:
-    """Return advice for a task that waits for its volume's home node, given the task's error text. New code should use
-    `wording.advice`."""
+    """Return advice for a task that is waiting for the node that stores its volume. `error` is the task's error text.
+
+    New code should use `wording.advice`.
+    """
     return wording.advice(released.task_error(error).find(Code.WAITING_FOR_VOLUME_NODE))
 
 

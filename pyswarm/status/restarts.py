@@ -29,7 +29,8 @@ higher than `REJECTIONS`, because the task may crash only until another service 
 
 @dataclass(frozen=True, slots=True)
 class Succession:
-    """The start delay, counted from now, and the counters that a replacement task inherits."""
+    """The restart state for a replacement task: the seconds from now until it may start, and the restart counters that
+    it inherits."""
 
     delay: float = 0.0
     restarts: int = 0
@@ -83,7 +84,10 @@ def _attempts(task: Task, policy: RestartPolicy, at: float) -> tuple[float, int]
 
 
 def after_end(task: Task, service: Service) -> Succession:
-    """Return the delay and counters for the replacement, with the same spec, of a task that ended on its own."""
+    """Return the restart delay and restart counters for the task that replaces `task`.
+
+    This is for a task that ended on its own, and whose replacement has the same spec.
+    """
     policy = service.spec.task.restart
     start, attempts = _attempts(task, policy, ended_at(task))
     crashed = task.status.state != TaskState.COMPLETE

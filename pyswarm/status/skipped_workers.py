@@ -1,4 +1,8 @@
-"""Notes on global services that skip workers because they mount Docker's socket. A deploy and `why` show them."""
+"""Warns about global services that do not run on some workers, because they mount Docker's socket and those workers
+have none.
+
+The warnings are shown by a deploy and by `pyswarm why`.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,8 @@ MAX_NAMED = 5
 
 
 def notes_on_sockets(nodes: Collection[Node], services: Iterable[Service]) -> list[str]:
-    """Return a warning for each global service that skips workers because they have no Docker socket."""
+    """Return a warning for each global service that mounts Docker's socket, and so cannot run on the workers that lack
+    that socket."""
     return [
         f"service {service.spec.name} mounts Docker's socket, which only managers have, so it does not run "
         f"on {names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives a "

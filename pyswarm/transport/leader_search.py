@@ -23,7 +23,8 @@ def turn_to(address: str) -> Unavailable:
 
 
 class LeaderSearch:
-    """Iterates over the managers' addresses, trying each at most once until one accepts the node."""
+    """Yields the manager addresses that a node should try in order to find the leader. Each address is yielded at most
+    once per search."""
 
     def __init__(self, known: Iterable[str]) -> None:
         self._waiting = deque(known)

@@ -1,4 +1,5 @@
-"""Container Device Interface (CDI) device names, and which device kinds satisfy a request."""
+"""Parses Container Device Interface (CDI) names, such as `nvidia.com/gpu=0`, and matches device kinds against Compose's
+device requests."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ class BaseImage:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """The files that a step mounts."""
+    """Identifies the files that a Dockerfile step mounts with `RUN --mount`."""
 
     origin: str
     """The name of the build stage or additional build context that has the files; "" for the main build context."""
@@ -53,7 +53,7 @@ class Contents:
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """An option of `buildah config` that old releases lack."""
+    """Names an option of `buildah config` that old buildah releases do not support."""
 
     name: str
 
@@ -74,7 +74,8 @@ _V = TypeVar("_V")
 
 @dataclass(slots=True)
 class Inputs:
-    """The inputs that are known so far."""
+    """The facts fetched so far for translating a Dockerfile for buildah: base images, digests of mounted files, and
+    supported buildah options."""
 
     images: dict[Image, BaseImage] = field(default_factory=dict[Image, BaseImage])
     digests: dict[Contents, str] = field(default_factory=dict[Contents, str])
@@ -83,7 +84,7 @@ class Inputs:
 
 
 def require(known: Mapping[_K, _V], key: _K) -> _V:
-    """Return an input, or raise MissingInput."""
+    """Return `known[key]`. If it has not been fetched yet, raise MissingInput so that the builder fetches it."""
     if key not in known:
         raise MissingInput(key)
     return known[key]

@@ -26,8 +26,8 @@ _URL = re.compile(r"https?://")
 class Reads:
     """The inputs that a build step's result depends on, apart from its instruction and its parent image.
 
-    Image ids and the digests of here-documents and mounted files are not listed, because the translated instruction
-    already contains them.
+    Image ids are not listed, nor are the digests of here-documents and mounted files. These are written into the
+    instruction itself when the Dockerfile is translated for buildah.
     """
 
     stages: Sequence[str] = ()
@@ -44,7 +44,8 @@ class Reads:
 
 
 def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
-    """Return a step's inputs. `contexts` are the request's additional contexts."""
+    """Return the inputs that a Dockerfile step's result depends on. `contexts` has the build's additional build
+    contexts, by name."""
     instruction = _parsed(step)
     origins = sources(instruction)
     found = Reads(
@@ -68,7 +69,7 @@ def _parsed(step: Step) -> Instruction:
 
 
 def _sources(copy: Instruction) -> Sequence[str]:
-    """Return the sources of a COPY or ADD without their quotes; none if they cannot be read."""
+    """Return the source paths of a COPY or ADD instruction, unquoted. The result is empty if they cannot be parsed."""
     try:
         words = json.loads(copy.arguments) if copy.arguments.startswith("[") else copy.arguments.split()
         return ["".join(shlex.split(word)) for word in words[:-1]]
@@ -82,13 +83,14 @@ def base_of(steps: Sequence[Step]) -> str:
 
 
 def last_resumable(steps: Sequence[Step]) -> int:
-    """Return the maximum number of a stage's steps after FROM that may be taken from the cache when the rest of the
-    stage still has to be built.
+    """Return how many of a stage's steps after FROM may come from the cache, if the remaining steps must still be
+    built.
 
-    The rest is built with a new FROM of the last cached image, so the cached part must end before an instruction that
-    would then behave differently: ONBUILD (the new FROM would run the trigger), VOLUME (buildah would treat it as a
-    volume of the base image), or a CMD that is followed by ENTRYPOINT (which resets a CMD inherited from the base
-    image).
+    The remaining steps are built as a new stage, whose FROM is the last cached image. Three instructions behave
+    differently when they are part of a base image, so the cached steps must end before the first of them:
+    - ONBUILD, because the new FROM would run the trigger.
+    - VOLUME, because buildah would treat it as a volume of the base image.
+    - A CMD that is followed by ENTRYPOINT, because ENTRYPOINT resets a CMD from the base image.
     """
     keywords = [step.text.partition(" ")[0].upper() for step in steps[1:]]
     for number, keyword in enumerate(keywords):
@@ -98,17 +100,18 @@ def last_resumable(steps: Sequence[Step]) -> int:
 
 
 def heading(translation: Translation, number: int) -> str:
-    """Return the prefix of a stage's steps in the output."""
+    """Return the prefix for a stage's steps in the build output, such as `[2/3] `. A single-stage build has no
+    prefix."""
     return f"[{number + 1}/{len(translation.stages)}] " if len(translation.stages) > 1 else ""
 
 
 def resumed(
     translation: Translation, number: int, done: int, image: str, stages: Mapping[str, str]
 ) -> Translation:
-    """Return a Dockerfile that builds the rest of stage `number`, starting from `image`, the result of the stage's
-    first `done` steps after FROM.
+    """Return a Dockerfile that builds the remaining steps of a partly built stage.
 
-    `stages` maps the name of each other stage that the remaining steps read from to its image id. ARGs are declared
+    `number` is the stage's index. Its first `done` steps after FROM are already built, and `image` is their result.
+    `stages` has the image id of each other stage that the remaining steps read from, by stage name. ARGs are declared
     again, because an image does not store them.
     """
     steps = translation.stages[number]

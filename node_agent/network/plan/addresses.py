@@ -1,5 +1,7 @@
-"""The addresses and device names that each node derives without coordination: MAC addresses, bridge and veth
-names, and the addresses of the link between the host and the overlay namespace.
+"""Derives network addresses and device names on each node, without coordination between nodes.
+
+These are MAC addresses, bridge and veth names, and the addresses of the veth pair that connects the host to the overlay
+namespace. That is the network namespace with the overlay networks' bridges.
 """
 
 from __future__ import annotations
@@ -41,27 +43,28 @@ class Node:
 
     @property
     def proxy_address(self) -> str:
-        """The address, on the link between the host and the overlay namespace, to which the HTTP proxy
-        connects to reach tasks.
+        """The IP address that this node's HTTP reverse proxy connects to in order to reach tasks.
+
+        It is on the veth pair that connects the host to the overlay networks' namespace.
         """
         return f"{self.fabric_address.rpartition('.')[0]}.254"
 
     @property
     def proxy_source(self) -> str:
-        """The source address (SNAT) of connections from this node's HTTP proxy to tasks on other nodes. It is derived
-        from the node's IP address.
+        """The source address (SNAT) for connections from this node's HTTP proxy to tasks on other nodes.
 
-        The proxy's original source address, that of the veth pair between the host and the overlay namespace, is the
-        same on every node. If it were kept, connections from two nodes' proxies to one task could be mistaken for
-        each other.
+        Without SNAT, every node's proxy would have the same source address: that of the veth pair between the host and
+        the overlay networks' namespace. Connections from two nodes to one task could then be mistaken for each other.
+        So this address is derived from the node's own IP address.
         """
         return str(ipaddress.IPv4Address(node_key(self.addr)))
 
     def bound_address(self, index: int) -> str:
-        """Return the `index`-th extra address on the veth pair between the host and the overlay namespace.
+        """Return the internal address that stands for the `index`-th host IP on which ports are published.
 
-        A port can be published on one specific host IP, as in `127.0.0.1:8080:80`. Each such host IP is given its own
-        extra address, and the host forwards (DNAT) the ports published on that IP to that address.
+        A port can be published on one specific host IP, as in `127.0.0.1:8080:80`. Each such IP gets its own address on
+        the veth pair between the host and the overlay networks' namespace. The host forwards (DNAT) that IP's published
+        ports to this address.
         """
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 
@@ -77,7 +80,8 @@ def node_key(addr: str) -> int:
 
 @lru_cache(maxsize=4096)
 def node_mac(addr: str) -> str:
-    """Return the MAC of the bridges on the node with this VXLAN endpoint. Every node can derive it."""
+    """Return the MAC address of a node's overlay bridges. It is computed from `addr`, the node's VXLAN endpoint
+    address, so other nodes can compute it too."""
     return (b"\x02\x43" + node_key(addr).to_bytes(4, "big")).hex(":")
 
 
@@ -91,12 +95,11 @@ def task_mac(address: str) -> str:
 
 
 def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, str]:
-    """Choose the two addresses of the veth pair between the host and the overlay namespace, and return the host's
-    first.
+    """Choose the addresses of the veth pair that connects the host to the overlay networks' namespace.
 
-    They are link-local and derived from the agent's interface name `prefix`, so that several agents on one machine
-    get different addresses. They avoid the /24 of every address in `taken`, and that of cloud metadata services.
-    Raises Unavailable if no subnet is free.
+    Returns (host end, namespace end). Both are link-local. They are derived from `prefix`, the agent's prefix for
+    interface names, so that several agents on one machine get different addresses. The /24 of every address in `taken`
+    is avoided, as is the /24 of cloud metadata services. Raises Unavailable if no subnet is free.
     """
     first = int.from_bytes(hashlib.sha256(prefix.encode()).digest()[:2], "big")
     used = {address.rpartition(".")[0] for address in taken}
@@ -113,8 +116,10 @@ TRANSIT6_PREFIX = 120
 
 
 def transit6(address: str) -> str:
-    """Derive the IPv6 address of an end of the link between the host and the overlay namespace from its IPv4
-    address. It is not link-local, because the kernel does not forward from such addresses.
+    """Return the IPv6 address for the veth end that has the IPv4 `address`.
+
+    This is for the veth pair that connects the host to the overlay networks' namespace. The result is not link-local,
+    because the kernel does not forward packets from link-local addresses.
     """
     return str(_TRANSIT6 + int(ipaddress.IPv4Address(address))) if address else ""
 

@@ -48,7 +48,7 @@ class Interface:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskPlan:
-    """The plan for a task's network namespace."""
+    """The desired configuration of a task's network namespace: its interfaces, IPv6 support and DNS forwarding."""
 
     interfaces: tuple[Interface, ...] = ()
     ipv6: bool = False

@@ -30,7 +30,7 @@ class DeviceNode:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Host:
-    """The host features and agent privileges that affect a configuration."""
+    """The host features and agent privileges that affect a container's OCI configuration (config.json)."""
 
     capabilities: frozenset[str] = frozenset(capabilities.ALL)
     """The capabilities that the agent has, and can therefore grant."""
@@ -74,7 +74,7 @@ class Security:
 
 @dataclass(slots=True)
 class Context:
-    """The inputs that every section of the configuration is built from."""
+    """The inputs from which all sections of a container's OCI configuration (config.json) are built."""
 
     launch: Launch
     cgroup: CgroupLayout

@@ -49,7 +49,8 @@ class ProgressDeadline:
         self._progressed_at = self._unblocked_at = self.began
 
     def over(self, found: Sequence[Progress], services: Iterable[Service], now: float) -> str:
-        """Return why to stop waiting, with advice; "" to keep waiting."""
+        """Check whether to give up waiting for the services. Returns a message with the reason and advice, or "" to
+        keep waiting."""
         in_progress = {each.name: each for each in found if each.verdict == "going"}
         awaited = [service for service in services if service.spec.name in in_progress]
         if not in_progress or any(
